@@ -64,22 +64,28 @@ func ServiceEditsBetween(logs []*Log, from, to *views.RetainedCheckpoint, servic
 	return l.ServiceEdits(since, until, services)
 }
 
-// deploymentOf returns when a checkpoint's output was deployed, which can be a while before it was stored. If that is not
-// in the log, it returns the time of storing.
+// deploymentOf returns when a checkpoint's output was deployed, which can be a while before the checkpoint was created.
+// If the log has no such deployment, it returns the creation time.
+//
+// An edit of a Service is recorded as another deployment of the same output. For example, if the outputs A, B, A, A were
+// deployed before the checkpoint of A was created, the result is the time of the third deployment.
 func (l *Log) deploymentOf(v *views.RetainedCheckpoint) time.Time {
-	at := v.CreationTimestamp.Time
-	isFound := false
-	for _, r := range slices.Backward(l.Records) {
-		switch {
-		case r.Status.Type != views.ChangeDeployed || IsAfter(r, v.CreationTimestamp.Time):
-		case r.Status.Checksum == v.Status.Checksum: // an edit of a Service repeats the checksum, so look further
-			at = r.Status.Time.Time
-			isFound = true
-		case isFound:
-			return at
+	created := v.CreationTimestamp.Time
+	deployed := created
+	var previousChecksum string
+	for _, r := range l.Records {
+		if r.Status.Type != views.ChangeDeployed || IsAfter(r, created) {
+			continue
 		}
+
+		switchesToOutput := r.Status.Checksum == v.Status.Checksum && previousChecksum != v.Status.Checksum
+		if switchesToOutput {
+			deployed = r.Status.Time.Time
+		}
+
+		previousChecksum = r.Status.Checksum
 	}
-	return at
+	return deployed
 }
 
 // ServiceEdits returns the edits of some Services after one time, and up to another unless that is zero.

@@ -74,8 +74,13 @@ func (g *Graph) BackendTLS(index *secrets.Index) *BackendTLS {
 	return b
 }
 
-// tlsPolicies pairs the revisions, oldest first. A held revision closes its own targets and those of the rendered one,
-// because it may withdraw trust. A waiting revision counts only if the policy is new.
+// tlsPolicies returns one entry for each BackendTLSPolicy, oldest first. A policy can have a rendered version and an
+// edit that is held or waiting. The first of these rules that applies chooses the entry:
+//
+//  1. A held edit closes the Service ports that either version targets. For example, the edit may replace a
+//     compromised CA, so the proxies must not keep trusting the old one.
+//  2. The rendered version applies, even if an edit is waiting.
+//  3. A new policy that is still waiting closes its ports until it is checked.
 func (g *Graph) tlsPolicies() []*tlsPolicy {
 	byName := map[model.Object]*tlsPolicy{}
 	for _, p := range g.in.Waiting.BackendTLS {

@@ -138,10 +138,20 @@ func Respellings(path string) (out []string) {
 	return out
 }
 
+// These patterns match parts of a PCRE expression.
+const (
+	quotedText     = `\\Q.*?\\E`    // \Q(a|b)\E
+	escapeSequence = `\\c?.`        // \( or the control character \c(
+	inlineComment  = `\(\?#[^)]*\)` // (?#a|b)
+	posixClass     = `\[:\^?\w+:\]` // [:alpha:]
+	// characterClass matches [(|)] or [^[:alpha:]|]. A "]" at the start of a class does not end it.
+	characterClass = `\[\^?\]?(?:` + posixClass + `|` + quotedText + `|` + escapeSequence + `|[^\]])*\]`
+)
+
 var (
-	// inertSyntax matches the parts of a PCRE expression in which parentheses and bars are no operators: quoted text,
-	// escapes, comments and character classes.
-	inertSyntax = regexp.MustCompile(`\\Q.*?\\E|\\c?.|\(\?#[^)]*\)|\[\^?\]?(?:\[:\^?\w+:\]|\\Q.*?\\E|\\c?.|[^\]])*\]`)
+	// literalParts matches the parts of a PCRE expression in which "(", ")" and "|" are ordinary characters.
+	// For example, /a[|(]\) has no group and no alternative.
+	literalParts = regexp.MustCompile(quotedText + `|` + escapeSequence + `|` + inlineComment + `|` + characterClass)
 	// segmentEnd matches a leading (/|$) or ($|/), unless a quantifier can make it optional.
 	segmentEnd = regexp.MustCompile(`^\((?:/\|\$|\$\|/)\)(?:[^?*{]|$)`)
 )
@@ -154,7 +164,7 @@ func LiteralPrefix(expression string) string {
 
 	// An alternative outside of all groups, as in /a|/b, can start with anything.
 	depth := 0
-	for _, c := range inertSyntax.ReplaceAllString(expression, "") {
+	for _, c := range literalParts.ReplaceAllString(expression, "") {
 		switch c {
 		case '(':
 			depth++

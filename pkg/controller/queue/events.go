@@ -69,14 +69,16 @@ type Effect interface{ effect() }
 type Observed struct {
 	// Newest is the template as it is stored in the cluster.
 	Newest Source
-	// Previous is the template that Machine.Template names. It is nil if that template is the newest
-	// one or is lost.
+	// Previous is the base's template, whose hash Machine.Template returns. It is nil if the base has the newest
+	// template, or if its template is lost.
 	Previous *Source
-	// Outdated is the result of Machine.Template if another Ingress library has rendered that template, and otherwise empty.
-	// Previous is then the same spec with this leader's library, or nil if that is the newest template. See upgrade.go.
+	// Outdated is the hash of the base's template if this leader cannot render that template, because it was expanded with
+	// another Ingress library. Otherwise it is empty. For example, after an upgrade from release A to B, Outdated is
+	// the hash of the base's spec with A's library. Previous is then that spec with B's library, or nil if the spec
+	// has not been edited since. See upgrade.go.
 	Outdated string
-	// OtherLibrary replaces Outdated if the base's template is lost. It means that Newest has the Ingress library, and that
-	// another release rendered last before this term.
+	// OtherLibrary detects an upgrade if the base's template is lost, so that there is no hash for Outdated. It is true
+	// if Newest uses the Ingress library, and the last leader that rendered had another release.
 	OtherLibrary bool
 	Policy       Policy
 	// Reserved are the addresses that must not be listed as servers. It is nil unless the newest or the previous template is strict.
