@@ -294,7 +294,7 @@ func (p *preview) firstPort(namespace, name string) int32 {
 func (p *preview) reportClassless(servedBefore bool) {
 	skipped := 0
 	for _, i := range p.in.Ingresses {
-		if classOf(i) != "" || p.results[parse.ObjectOf(i)] != nil || !p.shows(i.Namespace) {
+		if parse.ClassOf(i).IsSet || p.results[parse.ObjectOf(i)] != nil || !p.shows(i.Namespace) {
 			continue
 		}
 		if servedBefore {

@@ -18,7 +18,6 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
-	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
@@ -255,15 +254,11 @@ func (p *preview) notChecked(format string, args ...any) {
 	p.report.NotChecked = append(p.report.NotChecked, fmt.Sprintf(format, args...))
 }
 
-func classOf(i *networkingv1.Ingress) string {
-	return cmp.Or(i.Annotations[parse.ClassAnnotation], ptr.Deref(i.Spec.IngressClassName, ""))
-}
-
 func (p *preview) noMatchError() error {
 	counts := map[string]int{}
 	for _, i := range p.in.Ingresses {
 		if p.shows(i.Namespace) {
-			counts[classOf(i)]++
+			counts[parse.ClassOf(i).Name]++
 		}
 	}
 
