@@ -98,7 +98,7 @@ func (r *changeLogFlags) addFlags(cmd *cobra.Command) {
 func (r *changeLogFlags) isSet() bool { return r.template != "" || r.key != "" }
 
 // read returns the revision for each time or record name, and names its record on standard error.
-func (r *changeLogFlags) read(ctx context.Context, o *options, refs ...string) ([]*changes.Revision, error) {
+func (r *changeLogFlags) read(ctx context.Context, o *options, refs ...string) ([]*changes.PastOutput, error) {
 	now := time.Now()
 	logs, err := o.readLogs(ctx, r.template, time.Time{})
 	if err != nil {
@@ -119,7 +119,7 @@ func (r *changeLogFlags) read(ctx context.Context, o *options, refs ...string) (
 		}
 	}
 
-	var revisions []*changes.Revision
+	var revisions []*changes.PastOutput
 	for _, ref := range refs {
 		revision, err := changes.ReadRevision(ctx, log, ref, now)
 		if err != nil {

@@ -202,7 +202,7 @@ func readDiff(ctx context.Context, o *options, logFlags changeLogFlags, selector
 	return diffCheckpoints(ctx, o, refs[0], toRef, selector)
 }
 
-func diffRevisions(from, to *changes.Revision, selector site.Selector) (d difference) {
+func diffRevisions(from, to *changes.PastOutput, selector site.Selector) (d difference) {
 	if selector.IsZero() {
 		d.text = changes.DiffRevisions(from, to)
 	} else {

@@ -25,8 +25,8 @@ import (
 // recordingDelay is how long the API server may wait for a checkpoint before it writes a record.
 const recordingDelay = 30 * time.Second
 
-// Revision is a past output, read from the change log.
-type Revision struct {
+// PastOutput is a past output, read from the change log.
+type PastOutput struct {
 	Log    *Log
 	Record *views.ChangeRecord
 	// Time is the requested time, or that of the named record.
@@ -91,7 +91,7 @@ func IsRevision(ref string) bool {
 
 // ReadRevision returns the output of the named record, or the output that was intended at a time. If
 // that record has no content, it returns an error and never the content of an older record.
-func ReadRevision(ctx context.Context, l *Log, ref string, now time.Time) (*Revision, error) {
+func ReadRevision(ctx context.Context, l *Log, ref string, now time.Time) (*PastOutput, error) {
 	revision, err := findRevision(l, ref, now)
 	if err != nil {
 		return nil, err
@@ -102,22 +102,22 @@ func ReadRevision(ctx context.Context, l *Log, ref string, now time.Time) (*Revi
 }
 
 // RevisionOf returns the output that a record of the log holds.
-func (l *Log) RevisionOf(ctx context.Context, r *views.ChangeRecord) (*Revision, error) {
+func (l *Log) RevisionOf(ctx context.Context, r *views.ChangeRecord) (*PastOutput, error) {
 	content, err := l.Content(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	return &Revision{Log: l, Record: r, Time: r.Status.Time.Time, content: content}, nil
+	return &PastOutput{Log: l, Record: r, Time: r.Status.Time.Time, content: content}, nil
 }
 
 // findRevision selects the record for a name or a time, without reading its content.
-func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
+func findRevision(l *Log, ref string, now time.Time) (*PastOutput, error) {
 	if recordName.MatchString(ref) {
 		i := slices.IndexFunc(l.Records, func(r *views.ChangeRecord) bool { return r.Name == ref })
 		if i < 0 {
 			return nil, fmt.Errorf("the change log of %s has no record %s", l, ref)
 		}
-		return &Revision{Record: l.Records[i], Time: l.Records[i].Status.Time.Time}, nil
+		return &PastOutput{Record: l.Records[i], Time: l.Records[i].Status.Time.Time}, nil
 	}
 
 	at, err := ParseTime(ref, now)
@@ -132,13 +132,13 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 //  1. There is no next record. A very recent change may not be recorded yet, which causes a warning.
 //  2. The next record has the same output, and the earlier record has no content. The next record is selected instead.
 //  3. The controller dates the next change before the requested time. That causes a warning, or an error if the log has a gap then.
-func revisionAt(l *Log, at, now time.Time) (*Revision, error) {
+func revisionAt(l *Log, at, now time.Time) (*PastOutput, error) {
 	current, next, err := deploymentsAround(l, at)
 	if err != nil {
 		return nil, err
 	}
 
-	found := &Revision{Record: current, Time: at}
+	found := &PastOutput{Record: current, Time: at}
 	switch {
 	case next == nil:
 		isUpToDate := l.Intended != "" && l.Intended == current.Status.Checksum
@@ -234,12 +234,12 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 	return current, next, nil
 }
 
-func (r *Revision) String() string {
+func (r *PastOutput) String() string {
 	return display.Printable(fmt.Sprintf("record %s, checksum %.8s", r.Record.Name, r.content.Checksum))
 }
 
 // File returns the file at path, or the configuration if path is empty.
-func (r *Revision) File(path string) ([]byte, error) {
+func (r *PastOutput) File(path string) ([]byte, error) {
 	text, found := r.content.Files[cmp.Or(path, plan.ConfigPath)]
 	if !found {
 		return nil, fmt.Errorf("record %s has no file %s; certificates, keys and CA bundles are never recorded", display.Printable(r.Record.Name), path)
@@ -249,7 +249,7 @@ func (r *Revision) File(path string) ([]byte, error) {
 
 // DiffRevisions returns the comparison of two revisions, followed by a unified diff of
 // their files. It returns "" if there is no difference.
-func DiffRevisions(from, to *Revision) string {
+func DiffRevisions(from, to *PastOutput) string {
 	fromContent := from.content
 	toContent := to.content
 	var out strings.Builder
@@ -267,7 +267,7 @@ func DiffRevisions(from, to *Revision) string {
 }
 
 // Output returns the revision as one side of a comparison.
-func (r *Revision) Output() *compare.Side {
+func (r *PastOutput) Output() *compare.Side {
 	if r.side == nil {
 		r.side = &compare.Side{Files: r.content.Files, Versions: r.content.Versions, Fingerprints: r.content.Certificates}
 	}

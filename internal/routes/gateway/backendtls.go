@@ -243,7 +243,7 @@ func (b *BackendTLS) statuses() (all []ObjectStatus) {
 			}
 		}
 
-		status := ObjectStatus{Revision: &p.Revision}
+		status := ObjectStatus{ObjectInfo: &p.ObjectInfo}
 		for _, gateway := range slices.SortedFunc(maps.Keys(faults), model.Object.Compare) {
 			status.Ancestors = append(status.Ancestors, v1.PolicyAncestorStatus{
 				AncestorRef: v1.ParentReference{

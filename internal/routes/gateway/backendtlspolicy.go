@@ -16,7 +16,7 @@ import (
 
 // BackendTLSPolicy is one revision of a BackendTLSPolicy. It applies only to Services in its own namespace.
 type BackendTLSPolicy struct {
-	Revision
+	ObjectInfo
 	Spec v1.BackendTLSPolicySpec
 	// Charge is a declaration without routes, which has the capacity that the policy uses.
 	Charge *parse.Declaration

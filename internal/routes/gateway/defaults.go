@@ -21,7 +21,7 @@ func UnknownFields(object map[string]any) []string {
 	return revision.unknownFields()
 }
 
-func (r *Revision) unknownFields() []string { return r.unknown }
+func (r *ObjectInfo) unknownFields() []string { return r.unknown }
 
 // SchemaOf returns the OpenAPI schema of one version of an unstructured CRD. It is empty if there is no such version, so
 // that unknown fields close their rules.

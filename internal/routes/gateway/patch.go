@@ -163,8 +163,8 @@ func (p patcher) class(s *Status) jsonObject {
 		}
 	}
 
-	revision := Revision{ObjectMeta: class.ObjectMeta}
-	status.Conditions = []metav1.Condition{revision.unless(accepted, refusal)}
+	info := ObjectInfo{ObjectMeta: class.ObjectMeta}
+	status.Conditions = []metav1.Condition{info.unless(accepted, refusal)}
 	next := toJSONObject(&status)
 	p.mergeConditions(p.status(), next)
 	return p.changed(next, "conditions", "supportedFeatures")

@@ -29,7 +29,7 @@ func (g *Graph) routeStatuses(outcome Outcome) (all []ObjectStatus) {
 	for _, r := range g.in.Rendered.Routes {
 		edit := heldRoutes[r.Object()]
 		delete(heldRoutes, r.Object()) // leaves only the routes without a rendered revision for the next loop
-		status := ObjectStatus{Revision: &cmp.Or(edit, r).Revision}
+		status := ObjectStatus{ObjectInfo: &cmp.Or(edit, r).ObjectInfo}
 		for _, p := range g.attach(r).parents {
 			conditions := []metav1.Condition{r.unless(accepted, p.refusal), r.unless(resolvedRefs, g.unresolved(r, outcome))}
 			g.addParent(&status, p.ref, append(conditions, r.programming(&p, edit, closingProblems[r.Object()])...))
@@ -44,7 +44,7 @@ func (g *Graph) routeStatuses(outcome Outcome) (all []ObjectStatus) {
 
 	for _, r := range g.in.Held.Routes {
 		if heldRoutes[r.Object()] != nil {
-			status := ObjectStatus{Revision: &r.Revision}
+			status := ObjectStatus{ObjectInfo: &r.ObjectInfo}
 			g.addHeldParents(&status, r)
 			all = append(all, status)
 		}

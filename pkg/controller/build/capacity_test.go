@@ -178,7 +178,7 @@ func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 		for end := n + n/3 + 8; n < end; n++ {
 			f.add(next(n))
 		}
-		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.Served{}, f.builder.Limit)
+		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.Limit)
 		if len(refused) == 0 {
 			// Gateways are refused together, so the admitted ones must join the base.
 			f.attempt.Changes = slices.DeleteFunc(f.attempt.Changes, func(c render.ObjectChange) bool { return c.New.GetKind() == "Gateway" })
@@ -187,7 +187,7 @@ func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 	// While a Gateway is refused, no route is judged.
 	for len(refused) > 0 {
 		f.hold(refused)
-		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.Served{}, f.builder.Limit)
+		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.Limit)
 	}
 	result := f.builder.Render(f.Context(), f.renderer, f.attempt)
 	if result.Failure != nil {

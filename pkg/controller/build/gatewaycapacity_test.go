@@ -250,7 +250,7 @@ func TestCapacity_HoldsOrdinaryListenerSets(t *testing.T) {
 				a.rules = []string{"matches: [{path: {value: /}}, {path: {value: /api/v1}}], backendRefs: [{name: " + a.name + ", port: 80}]"}
 				f.add(a)
 			}
-			if refused := f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.Served{}, f.builder.Limit); len(refused) > 0 {
+			if refused := f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.Limit); len(refused) > 0 {
 				t.Fatalf("%d objects are refused", len(refused))
 			}
 

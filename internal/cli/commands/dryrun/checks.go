@@ -133,7 +133,7 @@ func (r *run) validate(ctx context.Context, rendered, base *rendering) check.Val
 // checkHolds reports the changes that would be held. It returns what would be served: after, with the earlier revisions of
 // the Ingresses whose edit would break a path.
 func (r *run) checkHolds(ctx context.Context, before, after *rendering) *rendering {
-	refused := after.refusals(before.snapshot, render.Served{})
+	refused := after.refusals(before.snapshot, render.ServedObjects{})
 	for _, message := range describeRefusals(refused) {
 		r.fail(message)
 	}
@@ -161,7 +161,7 @@ func (r *run) checkHolds(ctx context.Context, before, after *rendering) *renderi
 }
 
 // refusals returns the changes since base that would be held. base may be nil.
-func (r *rendering) refusals(base render.Snapshot, served render.Served) map[render.ObjectKey]render.Refusal {
+func (r *rendering) refusals(base render.Snapshot, served render.ServedObjects) map[render.ObjectKey]render.Refusal {
 	return r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, admit.DefaultStoredBytes)
 }
 

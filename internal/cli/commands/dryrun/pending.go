@@ -78,7 +78,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 	}
 
 	deployed := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
-	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Deployed: deployed})
+	refused := pending.refusals(nil, render.ServedObjects{Table: contents.Of(r.served, nil), Deployed: deployed})
 	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
 	r.warnOfRefusals(pending)
 	r.warnOfGate(pending)

@@ -170,7 +170,7 @@ func printRecord(text *strings.Builder, s *views.ChangeRecordStatus, earlier []*
 type patchReader struct {
 	log  *changes.Log
 	site *Site
-	last *changes.Revision
+	last *changes.PastOutput
 }
 
 // read returns the diff between record i and the last record before it that has content.
@@ -201,7 +201,7 @@ func (p *patchReader) read(ctx context.Context, i int) (string, error) {
 	return "", nil
 }
 
-func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*changes.Revision, error) {
+func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*changes.PastOutput, error) {
 	if p.last == nil || p.last.Record != r {
 		revision, err := p.log.RevisionOf(ctx, r)
 		if err != nil {
