@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -171,14 +172,13 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		}
 	}
 
-	for line := range strings.Lines(x.texts[CRTListPath]) {
-		for _, entry := range contents.ParseCRTList(line) {
-			value, files := readCertificate(entry.Cert, line, withoutSecrets)
-			isExcluded := func(host string) bool { return slices.Contains(entry.SNIFilters, "!"+host) }
-			for host := range strings.FieldsSeq(cmp.Or(strings.Join(entry.SNIFilters, " "), entry.Cert)) {
-				if !strings.HasPrefix(host, "!") {
-					set(host, certificateSetting, value, files, isExcluded)
-				}
+	for text := range strings.Lines(x.texts[CRTListPath]) {
+		line := syntax.ParseCRTListLine(text)
+		value, files := readCertificate(line, withoutSecrets)
+		isExcluded := func(host string) bool { return slices.Contains(line.Filters, "!"+host) }
+		for host := range strings.FieldsSeq(cmp.Or(strings.Join(line.Filters, " "), line.Certificate)) {
+			if !strings.HasPrefix(host, "!") {
+				set(host, certificateSetting, value, files, isExcluded)
 			}
 		}
 	}
@@ -195,15 +195,13 @@ func (x *index) addForHost(host, name string, value rows.Value) {
 }
 
 // readCertificate returns the setting for a line of the crt-list, and the words that may name files.
-func readCertificate(file, line string, withoutSecrets bool) (rows.Value, []string) {
-	_, options, _ := strings.Cut(line, "[")
-	options, _, _ = strings.Cut(options, "]")
-	exact := file + " " + options
+func readCertificate(line syntax.CRTListLine, withoutSecrets bool) (rows.Value, []string) {
+	exact := line.Certificate + " " + strings.Join(line.Options, " ")
 	files := strings.Fields(exact)
 	if withoutSecrets {
 		exact, _, _ = strings.Cut(secretDigest.ReplaceAllString(exact, ""), " crl-file ")
 	}
-	return rows.Value{Shown: SecretOf(file), Exact: exact}, files
+	return rows.Value{Shown: SecretOf(line.Certificate), Exact: exact}, files
 }
 
 // SecretOf returns "Secret shop/tls" for the library's file ssl/shop_tls.pem.
