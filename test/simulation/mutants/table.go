@@ -126,7 +126,7 @@ var mutants = []mutant{
 		"	if MUTANT {\n		return max(l.Epoch, 1), nil\n	}\n	return nextEpoch(l.Epoch)\n"}, {fencingClaim,
 		"	if floor := storedFloor(retained, election, t);",
 		"	if floor := storedFloor(retained, election, t); !MUTANT &&"}}},
-	{"agent accepts an earlier epoch", fromSeed(1), []edit{{agentFence,
+	{"agent accepts an earlier epoch", fromSeed(78), []edit{{agentFence,
 		"	case epoch < floor:\n",
 		"	case epoch < floor && MUTANT:\n	case epoch < floor:\n"}, {agentFence,
 		"	if m.Token.Before(f.Token) {",
