@@ -146,6 +146,12 @@ func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
 		template := customTemplate("", "")
 		expectLocalDiff(t, strings.Replace(template, "edge", "edge, annotations: {haproxy-haptic.org/pin: old}", 1), template, 2, "would resume the fleet")
 	})
+	for _, field := range []string{"patches: [{path: patch.yaml}]", "secretGenerator: [{name: users, files: [auth]}]"} {
+		t.Run("unchanged Kustomization with "+field, func(t *testing.T) {
+			files := strings.Replace(site, "resources: [a.yaml]", field, 1)
+			expectLocalDiff(t, files, files, 2, "generates from other files")
+		})
+	}
 	t.Run("Kustomization without a kind", func(t *testing.T) {
 		t.Chdir(t.TempDir())
 		write(t, "kustomization.yaml", "resources: []")

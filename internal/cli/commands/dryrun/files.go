@@ -65,6 +65,10 @@ var generatorType = regexp.MustCompile(
 // generatorFile matches the location of a document of Kustomize or Helm that needs no kind.
 var generatorFile = regexp.MustCompile(`(^|/)(kustomization\.ya?ml|Kustomization|Chart\.yaml|values[^/]*\.ya?ml)$`)
 
+// namesOtherFiles matches the fields with which Kustomize reads patches or data. Those files can differ although the
+// Kustomization does not.
+var namesOtherFiles = regexp.MustCompile(`"(patches\w*|replacements|(configMap|secret)Generator|generators|transformers|helmCharts)"\s*:`)
+
 // ReadManifests reads objects of all kinds. It sets no default namespace, and keeps only the names and digests of Secrets.
 func ReadManifests(f *source.Files) (Manifests, error) {
 	m := Manifests{digests: map[*object]digest{}, generators: map[digest]string{}}
@@ -85,6 +89,9 @@ func ReadManifests(f *source.Files) (Manifests, error) {
 			}
 
 			m.generators[digestOf(decoded.Object)] = name
+			if decoded.Object["spec"] == nil && namesOtherFiles.Match(o.JSON) {
+				r.Unread = append(r.Unread, fmt.Sprintf("the objects that %s generates from other files; pass the rendered output instead", display.Printable(name)))
+			}
 		}
 		if o.Kind == "" || decoded.Object["metadata"] == nil { // for example a kubeconfig, which no template may read
 			return nil
