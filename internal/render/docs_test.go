@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,7 +18,10 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-const templatingDoc = "../../docs/reference/templating.md"
+const (
+	templatingDoc  = "../../docs/reference/templating.md"
+	longerExamples = "testdata/examples.md"
+)
 
 // docHead is prepended to the template of every example.
 const docHead = "global\n    default-path config\n"
@@ -30,9 +34,9 @@ type docBlock struct {
 
 var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```$")
 
-func docBlocks(t *testing.T) (out []docBlock) {
+func docBlocks(t *testing.T, page string) (out []docBlock) {
 	t.Helper()
-	raw := rendertest.ReadFile(t, templatingDoc)
+	raw := rendertest.ReadFile(t, page)
 	for _, at := range fence.FindAllSubmatchIndex(raw, -1) {
 		out = append(out, docBlock{
 			kind: string(raw[at[2]:at[3]]), text: string(raw[at[4]:at[5]]), line: 1 + strings.Count(string(raw[:at[0]]), "\n"),
@@ -74,10 +78,10 @@ func (e *docExample) addBlock(t *testing.T, b docBlock) {
 
 // docExamples parses the documentation. An input block that follows a result block starts a new
 // example.
-func docExamples(t *testing.T) (out []*docExample) {
+func docExamples(t *testing.T, page string) (out []*docExample) {
 	t.Helper()
 	var current *docExample
-	for _, b := range docBlocks(t) {
+	for _, b := range docBlocks(t, page) {
 		if b.kind == "" || b.kind == "functions" {
 			continue
 		}
@@ -130,12 +134,15 @@ func (e *docExample) check(t *testing.T) {
 }
 
 func TestDocs_ExamplesRenderAsDocumented(t *testing.T) {
-	examples := docExamples(t)
-	if len(examples) < 4 {
-		t.Errorf("only %d examples were found", len(examples))
-	}
-	for _, e := range examples {
-		t.Run(fmt.Sprintf("line %d", e.line), func(t *testing.T) { e.check(t) })
+	for page, least := range map[string]int{templatingDoc: 4, longerExamples: 3} {
+		examples := docExamples(t, page)
+		if len(examples) < least {
+			t.Errorf("%s: only %d examples were found", page, len(examples))
+		}
+
+		for _, e := range examples {
+			t.Run(fmt.Sprintf("%s line %d", path.Base(page), e.line), func(t *testing.T) { e.check(t) })
+		}
 	}
 }
 
@@ -148,7 +155,7 @@ func TestDocs_ListEveryTemplateFunction(t *testing.T) {
 		}
 	}
 	var listed string
-	for _, b := range docBlocks(t) {
+	for _, b := range docBlocks(t, templatingDoc) {
 		if b.kind == "functions" {
 			listed = cmp.Or(listed, b.text)
 		}

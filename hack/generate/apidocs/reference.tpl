@@ -7,7 +7,7 @@ Holdfast has two API groups, and all of their kinds are namespaced:
 
 * `haproxy-haptic.org` consists of CRDs. You write the HAProxyTemplateConfig, called the *template*. The controller writes the
   other kinds, to store what it has rendered.
-* `retained.haproxy-haptic.org` is served by Holdfast's aggregated API server. Its kinds, called *views*, are computed from the
+* `retained.haproxy-haptic.org` is served by Holdfast's aggregated API server. Its kinds are computed from the
   stored objects. They support only `get`, `list` and `watch`.
 
 {{ template "part" "kinds" }}
@@ -59,7 +59,7 @@ These paths are under `/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/NAM
 |---|---|---|
 | `changerecords/NAME/config?path=PATH` | One recorded file, by default the configuration. 404 if the record has no content, and 409 if the content was modified. | `retained-config-reader` |
 | `changerecords/NAME/content` | All recorded files and routes, in the form whose digest the record signs. | `retained-config-reader` |
-| `retainedcheckpoints/NAME/attestation?subject=SHA256` | A signed statement of the checkpoint's digests and verdict. It includes the optional `subject`, which the server does not check. | `retained-viewer` |
+| `retainedcheckpoints/NAME/attestation?subject=SHA256` | A signed statement of the checkpoint's digests and conditions. It includes the optional `subject`, which the server does not check. | `retained-viewer` |
 | `deploymentintents/NAME/publickey` | The verification keys as PEM, newest first. The template need not exist. | `retained-viewer` |
 {{ range reverse . }}
 ## {{ .GroupVersionString }}

@@ -102,6 +102,9 @@ func (fl *fleet) currentLive() served.Live {
 }
 
 // computeEntries replaces entries and scope.
+//
+// The users of a recreated namespace can briefly read the ServedRoutes of the deleted one, if the watches lag or a clock
+// goes back.
 func (fl *fleet) computeEntries() {
 	fl.entries = make(map[model.Object]*served.Entry, len(fl.entries))
 	if fl.content == nil {

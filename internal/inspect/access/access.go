@@ -14,6 +14,9 @@ import (
 )
 
 // Level says who can use a route. A lower level is more open.
+//
+// A redirect or a snippet's "return 200" affects the level of an Ingress only if that Ingress has no route to a Service. An
+// allow list that includes an untrusted load balancer admits everyone, which the level cannot show.
 type Level int
 
 const (

@@ -6,6 +6,10 @@ import (
 
 // HTTPSListeners returns the listener on port 443 for each of some hosts and wildcards. The most specific entry applies
 // to a connection. It must be called when all sites have their routes.
+//
+// Of two TLSRoutes for a host, the one with the more specific hostname wins, and then the older. HTTPRoutes can still serve
+// that host on port 80, but a decrypted request for it gets 421. A name without a listener is decrypted, unless the fleet
+// is exclusive and has no HTTPS listener.
 func (h *Hosts) HTTPSListeners() map[string]model.HTTPSListener {
 	all := map[string]model.HTTPSListener{}
 	dropsUnknown := !h.hasHostlessIngress()

@@ -78,6 +78,11 @@ func (d *chooser) interleaveOwners(hosts []string) {
 
 // dropOverreachingWildcards removes a tenant's certificate for a wildcard if its line cannot exclude all foreign hosts below it.
 // Removing a certificate can change which hosts other wildcards must exclude, so the filters are computed again afterwards.
+//
+// Its Ingress or listener reports CertificateInvalid. The certificate stays if its namespace is in hostlessNamespaces, if
+// hostOwners assigns the wildcard, or if it belongs to a Gateway's own listener whose Secrets are all in one namespace. The
+// remaining hosts then get it, first those without a certificate of their own. In any case, a client that supports only RSA
+// can get a wildcard's RSA certificate for a host that has none.
 func (d *chooser) dropOverreachingWildcards(chosen map[string][]choice) {
 	hasNoHosts := func(name string) bool { return len(d.hostsBelow(name)) == 0 }
 	wildcards := slices.DeleteFunc(slices.Collect(maps.Keys(chosen)), hasNoHosts)

@@ -115,6 +115,13 @@ func (p *tlsPolicy) refuseCAs(reason v1.PolicyConditionReason, err error) {
 }
 
 // evaluate gives a policy its verification or its error. A fault of the policy or of a CA is reported instead of a hold.
+//
+// The backends of a policy that is not Accepted respond with 500. The reasons are:
+//   - NoValidCACertificate: the CAs are missing, invalid, too large or held. If only some are unusable, the policy stays
+//     Accepted, and ResolvedRefs is False.
+//   - Invalid: a field is unknown or unsupported, or a target has a mistyped group or kind, or is no TCP port.
+//   - TargetNotFound: a sectionName names no port. That affects all ports of the Service that have no policy.
+//   - ChangeHeld: the policy's creation or edit is held.
 func (b *BackendTLS) evaluate(p *tlsPolicy, index *secrets.Index) {
 	cas, reason, err := p.readCAs(index)
 	if err != nil {
@@ -213,6 +220,8 @@ func (b *BackendTLS) protocols(port servicePort) (hasTCP, hasOther bool) {
 
 // Of returns how the pods behind a port of a Service are verified, or nil if no policy applies. After an error, the port
 // must get no requests.
+//
+// HTTP/1.1 stays HTTP/1.1, and h2c or gRPC becomes HTTP/2 with TLS.
 func (b *BackendTLS) Of(service model.Object, portName string) (*model.Verification, error) {
 	p := cmp.Or(b.winners[servicePort{service: service, name: portName}], b.winners[servicePort{service: service}])
 	switch mistyped := b.mistyped[service]; {
@@ -227,6 +236,8 @@ func (b *BackendTLS) Of(service model.Object, portName string) (*model.Verificat
 }
 
 // statuses returns the status of each policy. It has an ancestor for each Gateway whose routes may use one of its Services.
+//
+// A policy without such a route has no status. Beyond maxAncestors, it is still enforced.
 func (b *BackendTLS) statuses() (all []ObjectStatus) {
 	if len(b.policies) == 0 {
 		return nil

@@ -41,6 +41,9 @@ var internalAnnotations = map[string]string{
 }
 
 // loadBalancerRequest names the annotations with which a Gateway asks for a load balancer of its own, or returns "".
+//
+// Only a "*" in gatewayAPI.gateways skips such a Gateway. If it is listed by name, it is served on the fleet's address, and
+// the annotations have no effect.
 func (gw *Gateway) loadBalancerRequest() string {
 	if gw.Spec.Infrastructure != nil && len(gw.Spec.Infrastructure.Annotations) > 0 {
 		return "spec.infrastructure.annotations"

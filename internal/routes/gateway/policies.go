@@ -22,6 +22,9 @@ const kindGCPBackendPolicy = "GCPBackendPolicy"
 // closes its targets. Otherwise, changing the class of a Gateway would silently remove authentication.
 //
 // BackendTLSPolicy is listed for the clusters that do not serve it in v1. See FallbackWatchOf.
+//
+// GCPBackendPolicy and BackendTLSPolicy close the routes to the Service that they target. The others close routes if they
+// target the route, its Gateway or its listener. Only their targets are read, in any API version.
 var PolicyKinds = map[string]schema.GroupVersionResource{
 	model.KindBackendTLSPolicy: {Group: v1.GroupName, Version: "v1", Resource: "backendtlspolicies"},
 	"SecurityPolicy":           {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"},

@@ -56,6 +56,9 @@ func parseRedirect(url string, code int) (d destination, err error) {
 
 // parseReplacement parses the replacement of a rewrite, which keeps the client's query unless it ends with "?". A URL
 // as the replacement causes a redirect with the status code.
+//
+// Such a URL can have $scheme and $host before its path or, without groups, the variables of permanent-redirect. A URL with
+// a fragment cannot have groups. The query is not appended to a URL with a fragment or with $request_uri.
 func parseReplacement(value string, code int) (d destination, err error) {
 	origin := targetOrigin.FindString(value) // the scheme, host and port, or "" if value is only a path
 	rewritten := parsePathAndQuery(value[len(origin):])

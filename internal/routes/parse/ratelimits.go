@@ -8,6 +8,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
+// rateLimitsAnnotations are enforced by each proxy. Requests that different threads handle at the same instant can count as
+// one, and the burst of limit-rpm is at most 71,581 requests.
+//
+// A proxy keeps the counts of 51,200 clients, which other clients cannot evict. Further clients of all tenants share a
+// second table of that size. There, a new client evicts the one that has been idle longest, which then gets a new burst.
 var rateLimitsAnnotations = []annotation[model.RateLimits]{
 	{
 		keys:        keys(ingressNginx, "limit-rps"),

@@ -92,6 +92,9 @@ func (s *rewrite) apply(c *Draft) {
 //
 // A URL is usually parsed into its origin, d.redirectTo, and its path and query, d.rewrite. This rule has no expression
 // to rewrite with, so the two are joined again. If d.rewrite is nil, d.redirectTo is already the whole URL.
+//
+// It gets the requests that match no other path of the host. Groups are empty, and a query in the URL replaces the
+// client's.
 func (s *rewrite) hostRedirect() *model.Location {
 	d := s.to
 	if d.rewrite == nil {

@@ -52,6 +52,8 @@ func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options
 }
 
 // validateSnippets returns an error if the snippets cannot be enforced with the hosts, paths and annotations of the Ingress.
+//
+// A fixed text is not supported on a shared host, or in a rule without a host.
 func (p *parser) validateSnippets(source *networkingv1.Ingress, options *Options) error {
 	server := &p.snippets.server
 	configuration := &p.snippets.configuration

@@ -35,6 +35,9 @@ func (r snippetRule) returnsText() bool { return r.body != nil }
 // checkTextHeaders returns an error if the block sets a response header that Holdfast would not send:
 //   - The body of "return 200" is always sent as text/plain, so no other Content-Type is allowed with it.
 //   - Headers cannot be set for a single location, so a location may set nothing but that Content-Type.
+//
+// Requests below /.well-known/acme-challenge get 404 instead of the text, and a location for that directory closes the
+// Ingress. If the location of a text denies some clients, all get 403.
 func (b *block) checkTextHeaders() error {
 	returnsText := b.firstReturn != nil && b.firstReturn.returnsText()
 	for _, h := range slices.Concat(b.replaced, b.added, b.addedOnSuccess) {

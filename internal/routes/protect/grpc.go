@@ -52,6 +52,8 @@ func (p *protector) divideByContentType(s *site) {
 
 // divideAcrossTables divides the requests of twins with different hostnames. The twin with the more specific hostname is
 // tried first, so it leaves the other content types to the broader tables.
+//
+// The GRPCRoute gets the content type application/grpc, alone or followed by "+" or ";".
 func (p *protector) divideAcrossTables() {
 	sites := p.hosts.Sites()
 	if !slices.ContainsFunc(sites, func(s *model.Site) bool { return slices.ContainsFunc(s.Routes, isGRPC) }) {

@@ -23,6 +23,13 @@ const maxSnippetPatternBytes = 2000
 // For example, with the paths /api/v1 and /, and "location /api" in a server-snippet, the order is: the
 // configuration-snippet of /api/v1, /api/v1 itself, the location, the configuration-snippet of /, and / itself.
 // If a snippet's route exceeds maxSnippetSteps, it is left out, and the routes that would get its requests are closed.
+//
+// Below /.well-known/acme-challenge, only a challenge skips the routes of snippets. A path that names one challenge also
+// skips the source list of another Ingress, and longer paths then get 403. On a shared host, no rewrite or location applies
+// in that directory.
+//
+// A ServedRoute lists each route of a snippet as a regular expression, with the action Close for a refusal and Respond for
+// a text. A leading (?=...) is the enclosing path.
 func (p *protector) orderSnippets(s *site) {
 	all := slices.Concat(s.Snippets, s.serverSnippets.pendingRefusals)
 	if len(all) == 0 {

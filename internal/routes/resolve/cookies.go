@@ -25,6 +25,9 @@ type cookieScope struct {
 
 // SeparateCookies renames the affinity cookies that would collide. For example, if / and /api lead to two Services and
 // both cookies have the path /, the cookie of /api gets a suffix. The shortest path of the oldest Ingress keeps the name.
+//
+// The cookies of different namespaces can still collide if they have a Domain, because browsers let every host of a domain
+// set its cookies. Each namespace then needs its own session-cookie-name.
 func SeparateCookies(in Input) {
 	var routes []*model.Route
 	domains := sets.New[cookieScope]()

@@ -19,6 +19,9 @@ const (
 )
 
 // History selects the earlier checkpoints that are kept only for rollbacks. If either field is zero, it selects none.
+//
+// If the HAProxyCfg CRD lacks status.retainedConfigs[].replacedAt, no earlier checkpoint is kept. If it lacks the field
+// change, the column CHANGE is empty. The remedy for both is to upgrade the CRDs.
 type History struct {
 	Limit int
 	// MaxAge is measured from Pointer.ReplacedAt.

@@ -88,6 +88,10 @@ func IsIdentity(holder string) bool {
 }
 
 // SettingsFor returns the leader election settings of a template, with defaults applied.
+//
+// Another release's CRD may have admitted a duration or a field that this release cannot use. The template is then held as
+// TemplateInvalid, but new proxies still start, and a rollback works. Until it is repaired, an unusable timing has its
+// default, and an unusable earlierCheckpointsMaxAge deletes no checkpoint.
 func SettingsFor(template *v1alpha1.HAProxyTemplateConfig, identity string) Settings {
 	given := template.Spec.Controller.LeaderElection
 	leaseDuration, renewDeadline, retryPeriod := given.Timings()

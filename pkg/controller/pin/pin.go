@@ -77,6 +77,8 @@ type Applier struct {
 
 // Run deploys the pinned checkpoint and follows the pods, until driverCtx ends. ctx is the term's context, which outlasts
 // driverCtx during a drain: a write of the intent that has begun is completed, and its output is deployed.
+//
+// Deleting the template deletes its checkpoints, so a recreated template with a pin is blocked until the pin is removed.
 func (a *Applier) Run(ctx, driverCtx context.Context) {
 	var err error
 	attempts := 0

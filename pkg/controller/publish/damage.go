@@ -20,6 +20,8 @@ type damage struct{ checksum, cause string }
 
 // reportDamage reports that a promoted checkpoint was modified or deleted, because the repair
 // would otherwise leave no trace. The same damage is reported only once.
+//
+// An earlier checkpoint is not repaired. Its view and the alert report the damage until it expires.
 func (p *Publisher) reportDamage(ctx context.Context, r *checkpointPublication) {
 	found := damage{checksum: r.receipt.key.Checksum, cause: r.cause + lastWriterSuffix(r.damagedObject)}
 	// If the term has ended, the change may be the next leader's, which is not damage.

@@ -141,6 +141,9 @@ func (ev *evaluation) expendedObjects() sets.Set[model.Object] {
 }
 
 // refuseRemovals applies maxRemovedPercent. unusable are the TLS names whose Secret has no valid certificate.
+//
+// It only counts. Additions offset removals, several small edits can together remove more than the limit, and the
+// handwritten sections of a custom template are not counted.
 func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 	excess := contents.ExcessRemovals(tables.Served, tables.Proposal, unusable, percent)
 	if excess == nil {

@@ -25,6 +25,9 @@ const reportRejectionAfter = 30 * time.Second
 var never = time.Unix(1<<40, 0)
 
 // hold is a failure, with the schedule of its retry. Its methods accept nil, which means that nothing has failed.
+//
+// A held object stays in use in its earlier revision. If a custom template lists server addresses from that object, they go
+// stale, and another pod may receive them.
 type hold struct {
 	failure *build.Failure
 	// failures counts the consecutive failures, and at is the time of the last one.

@@ -49,6 +49,9 @@ func unreachableBackends(pods []fleetstatus.Pod, sender EndpointSender) unreacha
 }
 
 // endpointStateOf evaluates a fresh status of an agent.
+//
+// If no controller can read a namespace's endpoints, its backends keep their servers, including authentication servers. The
+// alert HAProxyEndpointsUnreadable fires, but the fleet's conditions do not change.
 func endpointStateOf(status endpoints.Status) fleetstatus.EndpointState {
 	switch {
 	case status.Subscribed == 0:

@@ -42,6 +42,9 @@ type IngressConfig struct {
 
 // IngressWriter writes the status.loadBalancer of Ingresses and emits events about their problems,
 // for one term.
+//
+// Cluster IPs never replace another address. If the fleet is reinstalled, or its Service is recreated while the fleet is
+// pinned or has no leader, Ingresses therefore keep the earlier cluster IP until someone clears their status.
 type IngressWriter struct {
 	// newest holds the report that Run has not received yet.
 	newest    chan routes.StatusReport

@@ -21,7 +21,11 @@ var (
 		{"HostNetworkRollout", hostNetworkRollout, fleetReady},
 	}
 	nodeScenarios = []namedScenario{
+		// A node is drained, or the leader's node is lost while the template is broken. The other proxy keeps serving, and
+		// replacements start. This also describes NodeLostWithBrokenTemplate.
 		{"NodeDrained", nodeDrained, fleetReady},
+		// A proxy's node reboots while no controller of either kind runs, and an Ingress is deleted. That proxy serves nothing
+		// until a controller returns. The other one keeps serving.
 		{"NodeRebooted", nodeRebooted, fleetReady},
 		{"NodeLostWithBrokenTemplate", nodeLost, templateRejected},
 		{"NodeLostWhileRenderBlocked", nodeLostWhileRenderBlocked, fleetReady},

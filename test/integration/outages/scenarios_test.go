@@ -37,92 +37,173 @@ func (n namedScenario) playAndCheckVerdict(s *scenario) (repair func()) {
 }
 
 // scenarios lists the scenarios that need no real kubelets, and therefore also run in the
-// development cluster.
+// development cluster. A comment describes an outage, and then its result.
 var scenarios = []namedScenario{
+	// The template has a typo, and the controllers restart. All routes stay.
 	{"TypoAndRestarts", typoAndRestarts, templateRejected},
 	{"TemplateErrorAndRollout", templateErrorAndRollout, templateRejected},
+	// The default certificate is deleted. Only the hosts that use it are affected.
 	{"DefaultCertificateDeleted", defaultCertificateDeleted, fleetReady},
+	// A tenant adds invalid or oversized objects, or deletes a required ConfigMap. Only that tenant is affected. This also
+	// describes OversizedObjectsBetweenLeaders and RequiredConfigMapDeleted.
 	{"BadObjectsAmongMany", badObjectsAmongMany, fleetReady},
 	{"OversizedObjectsBetweenLeaders", oversizedObjectsBetweenLeaders, fleetReady},
 	{"RejectedRenewalAndRestart", rejectedRenewalAndRestart, fleetReady},
 	{"RequiredConfigMapDeleted", requiredConfigMapDeleted, fleetReady},
+	// The template is deleted and recreated. The proxies keep serving, and the new template takes them over.
 	{"TemplateRecreated", templateRecreated, noView},
+	// A valid template breaks the readiness path, or moves the status port or the HTTPS port. Only the canary pod is affected,
+	// until it is restored. This also describes StatusPortReplaced and HTTPSPortMoved.
 	{"ReadinessPathRenamed", readinessPathRenamed, templateRejected},
 	{"StatusPortReplaced", statusPortReplaced, templateRejected},
 	{"StatusPortMovedInSteps", statusPortMovedInSteps, fleetReady},
 	{"HTTPSPortMoved", httpsPortMoved, templateRejected},
 	{"GoodTemplateChange", goodTemplateChange, fleetReady},
+	// A rule, a redirect, a default allow list or a default auth-url locks all visitors out. Two proxies fail requests for
+	// about five seconds each, one after the other. The template is then rejected. This also describes LockoutByAllowList,
+	// LockoutByAuthURL and LockoutByRedirect.
 	{"LockoutByRule", lockoutByRule, templateRejected},
 	{"LockoutByAllowList", lockoutByAllowList, templateRejected},
 	{"LockoutByAuthURL", lockoutByAuthURL, templateRejected},
 	{"LockoutByRedirect", lockoutByRedirect, templateRejected},
+	// Twenty harmless templates arrive while a scanner runs and two applications fail. Each passes its first canary.
 	{"HarmlessChangesAmidErrors", harmlessChangesAmidErrors, fleetReady},
+	// A harmless template arrives while responses take eight seconds, or just after the busiest site was redirected. It passes
+	// its canary. This also describes HarmlessChangeWithRedirect.
 	{"HarmlessChangeOfSlowFleet", harmlessChangeOfSlowFleet, fleetReady},
 	{"HarmlessChangeWithRedirect", harmlessChangeWithRedirect, fleetReady},
+	// The fleet is rolled back while a canary observes traffic. The rollback does not wait.
 	{"RollbackDuringObservation", rollbackDuringObservation, fleetPinned},
 	{"BadObjectsKeepChanging", badObjectsKeepChanging, fleetReady},
+	// A required HTTP resource is unreachable, and the controllers restart. Its stored content is used.
 	{"HTTPResourceUnreachable", httpResourceUnreachable, fleetReady},
+	// The stored inputs are lost while the template is broken. All routes stay, and edits wait. This also describes
+	// InputSecretsMissing.
 	{"InputSecretsDamaged", inputSecretsDamaged, fleetFrozen},
 	{"InputSecretsMissing", inputSecretsMissing, fleetFrozen},
+	// Nothing can be rendered, and the leader crashes. New proxies start from the checkpoint.
 	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, fleetFrozen},
 	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen},
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
+	// A proxy starts from the checkpoint, and the controllers and its agent then stop. It enforces source lists,
+	// authentication, client certificates and rate limits.
 	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen},
 	{"ExpansionAndBack", expansionAndBack, templateRejected},
+	// Both controllers crash in a loop, or are scaled to zero. The recovery controller sends endpoints and starts new proxies.
+	// This also describes NoControllerRuns.
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
 	{"NoControllerRuns", noControllerRuns, fleetReady},
 	{"ControllersKilledAfterChange", controllersKilledAfterChange, fleetReady},
+	// Both controllers are killed when the first proxy enforces a new allow list. A new proxy enforces it too.
 	{"ControllersKilledDuringChange", controllersKilledDuringChange, fleetReady},
+	// Both controllers are killed during a change that has no checkpoint and has missed one proxy. A new proxy starts from the
+	// delta. The missed proxy follows when the controllers return.
 	{"ControllersKilledWithPodBehind", controllersKilledWithPodBehind, fleetReady},
+	// All Ingresses are deleted, and 30 changes follow within a minute. The sites fail until a rollback serves them with their
+	// certificates. New proxies start.
 	{"RollbackAfterPrune", rollbackAfterPrune, fleetPinned},
+	// A valid template denies one site, and passes its canary. The site fails until a rollback. No request fails afterwards,
+	// through a restart, the repair and resuming.
 	{"RollbackOfValidTemplate", rollbackOfValidTemplate, fleetPinned},
+	// Both controllers crash before a change has a checkpoint, and its delta is deleted. New proxies start after a rollback,
+	// which the recovery controller applies.
 	{"RollbackWithoutControllers", rollbackWithoutControllers, fleetPinned},
+	// One team's typo is held, the fleet is rolled back for another team, the controllers restart, and the fleet resumes. The
+	// first team's site fails no request, and the undone edit never returns.
 	{"RollbackWithHeldTypo", rollbackWithHeldTypo, fleetPinned},
+	// A pause races with a new allow list. Once the path is closed, it stays closed.
 	{"PauseRacesWithAllowList", pauseRacesWithAllowList, fleetPinned},
+	// The pin is misspelled. Changes wait, which is reported. New proxies start.
 	{"PinMisspelled", pinMisspelled, pinUnusable},
+	// The controller that sends a proxy its endpoints is killed, frozen or cut off. The proxy changes to another one. A moved
+	// application can fail for up to 15 seconds. This also describes SenderFrozen and SenderCutOff.
 	{"SenderKilled", senderKilled, fleetReady},
 	{"SenderFrozen", senderFrozen, fleetReady},
 	{"SenderCutOff", senderCutOff, fleetReady},
+	// HAProxy or its agent restarts while no controller of either kind runs. The proxy keeps its last endpoints. This also
+	// describes AgentRestartsWithoutSender.
 	{"HAProxyRestartsWithoutSender", haproxyRestartsWithoutSender, fleetReady},
 	{"AgentRestartsWithoutSender", agentRestartsWithoutSender, fleetReady},
+	// An authentication server moves, and its old address admits everyone. Only the new address is asked.
 	{"AuthServerMoved", authServerMoved, fleetFrozen},
+	// A tenant mistypes a timeout, a port or a Service, or applies an Ingress before its renamed Service. The previous
+	// revision stays, also after a restart. The ServedRoute names the mistake.
 	{"TenantMistakes", tenantMistakes, fleetReady},
 	{"ServiceSwitched", serviceSwitched, fleetReady},
 	{"ServiceSwitchedWithOldWorkers", serviceSwitchedWithOldWorkers, fleetReady},
 	{"AdminPortsAsEndpoints", adminPortsAsEndpoints, fleetReady},
 	{"ThousandEndpointChanges", thousandEndpointChanges, fleetReady},
+	// Ten Services hang under load, and a route is added. Their excess requests are shed. Other sites are not affected.
 	{"TenServicesHang", tenServicesHang, fleetReady},
+	// An Ingress passes haproxy -c, but needs a port that is in use in the proxies. The Ingress is held, and new proxies
+	// start. No request fails.
 	{"PortInUse", portInUse, fleetReady},
+	// haproxy -c hangs on one Ingress. The Ingress is held. Other changes wait for each timeout of 30 seconds.
 	{"CheckHangs", checkHangs, fleetFrozen},
+	// A certificate is renewed with one that is invalid, expired or for another host. The previous certificate stays, also
+	// after a restart.
 	{"UnusableRenewals", unusableRenewals, fleetReady},
+	// An older Ingress of another namespace names a served host. The host keeps its owner and its certificate, also after a
+	// restart.
 	{"HostClaimedByOlderIngress", hostClaimedByOlderIngress, fleetReady},
 	{"DefaultCertificateMisspelled", defaultCertificateMisspelled, templateRejected},
+	// The default certificate is overwritten with that of another domain. The routed hosts that it covered keep it, also after
+	// a restart.
 	{"DefaultCertificateOfOtherDomain", defaultCertificateOfOtherDomain, fleetReady},
+	// A custom template that lists its servers has a typo that only large backends trigger. The listed servers go stale, which
+	// is reported.
 	{"TypoForLargeBackends", typoForLargeBackends, notRendering},
+	// A valid template names the wrong Ingress class, and would remove all routes. The template is refused. All routes stay.
 	{"ClassTypo", classTypo, templateRejected},
+	// Oversized Ingresses become active when the owner of their host is deleted. Only their tenant is affected.
 	{"DormantIngressesActivated", dormantIngressesActivated, fleetReady},
+	// The canary pod is lost while it tests a harmless template. Another pod tests the template.
 	{"CanaryPodLost", canaryPodLost, fleetReady},
+	// The URL of a deny list changes during a restart, and the new one is unreachable. The stored list stays in use.
 	{"ListMovedBetweenLeaders", listMovedBetweenLeaders, fleetReady},
 	{"EndpointsUnready", endpointsUnready, fleetReady},
 	{"LeaseUpdatesDenied", leaseUpdatesDenied, reportMissing},
+	// holdfast-auth hangs. It is restarted. Only routes with authentication fail meanwhile.
 	{"AuthFrozen", authFrozen, fleetReady},
 	{"ProxiesScaledToZero", proxiesScaledToZero, noReadyProxy},
 	{"ProxiesCannotStart", proxiesCannotStart, noReadyProxy},
 	{"GatewayWeightsShifted", gatewayWeightsShifted, fleetReady},
 	{"GatewayTakesOverHost", gatewayTakesOverHost, fleetReady},
 	{"GatewayWithoutControllers", gatewayWithoutControllers, fleetReady},
+	// A Gateway is deleted, or a listener's hostname is mistyped. Its sites fail until a rollback. No request fails
+	// afterwards, through a restart, the repair and resuming. This also describes GatewayListenerMistyped.
 	{"GatewayDeleted", gatewayDeleted, fleetPinned},
+	// One of two Gateways is deleted and recreated, while another namespace's Ingress names one of its hosts. That Ingress
+	// does not get the host, even after a restart. The route serves it again.
 	{"GatewayRecreated", gatewayRecreated, fleetReady},
 	{"GatewayListenerMistyped", gatewayListenerMistyped, fleetPinned},
+	// In a fleet with only HTTPRoutes, a template locks all visitors out, or denies a site that has a probe. The canary
+	// rejects it, as with Ingresses.
 	{"GatewayHarmfulTemplates", gatewayHarmfulTemplates, templateRejected},
+	// An edit of an HTTPRoute is invalid, and the controllers restart. The previous revision stays, also in a new proxy. The
+	// route's status says so.
 	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady},
+	// A ListenerSet is deleted and recreated, and so is its Gateway, while a stranger names its host and the controllers
+	// restart. The site returns to its owner. A new proxy serves it from the checkpoint, and a rollback restores it.
 	{"ListenerSetRecreated", listenerSetRecreated, fleetPinned},
+	// Passthrough is turned on, and an Ingress moves to a TLSRoute whose pod checks client certificates. The route is deleted
+	// and restricted, the setting is removed, the proxies restart, and the controllers stop. No request to a decrypted site
+	// fails. The gate keeps the setting. Handshakes reach the pod after a rollback, and through a proxy that started from the
+	// checkpoint.
 	{"TLSPassthrough", tlsPassthrough, fleetReady},
+	// The CA of a BackendTLSPolicy is rotated 20 times, while its pods are replaced. No request fails, and HAProxy does not
+	// reload. A certificate of the removed CA is refused.
 	{"BackendCARotated", backendCARotated, fleetReady},
+	// Pods have a wrong CA, a wrong name, an expired certificate or no TLS. Their CA is deleted, their routes' edits are held,
+	// and the controllers restart. They get no request, not even from a proxy that starts from the checkpoint. Modifying its
+	// stored CA makes that checkpoint Damaged.
 	{"BackendImpostors", backendImpostors, fleetReady},
 	{"UnreachablePods", unreachablePods, fleetReady},
+	// The CRD of GRPCRoute is deleted, or stops serving v1. If it is unused, changes continue. Otherwise its routes keep
+	// working, and changes wait.
 	{"GatewayOptionalCRD", gatewayOptionalCRD, fleetReady},
 	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
+	// etcd is restored from a backup. The proxies follow the restored endpoints.
 	{"EtcdRestored", etcdRestored, fleetReady},
 }
 

@@ -71,6 +71,8 @@ func (w watch) isPartOf(other watch) bool {
 }
 
 // filter returns the objects that the API server would send. render.Compile must have validated the selectors.
+//
+// A template that reads Gateways or routes itself therefore also gets those of other classes, unlike in the controller.
 func (w watch) filter(objects map[objectID]*object, kind string) (selected []*object) {
 	byLabel, _ := labels.Parse(w.LabelSelector)
 	byField := fields.ParseSelectorOrDie(w.FieldSelector).Requirements()

@@ -54,6 +54,9 @@ type Command struct {
 }
 
 // Pause pins the fleet to its intended output, unless it has a pin.
+//
+// If the fleet was rolled back and resumed while no controller ran, it fails until the next change is deployed. A rollback
+// to the same checkpoint works instead.
 func (c *Command) Pause(ctx context.Context) error {
 	defer c.Cluster.FocusOn()()
 	f, err := c.readWithCheckpoints(ctx)

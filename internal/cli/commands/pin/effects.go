@@ -99,6 +99,9 @@ func (f *fleet) findTarget(ref string) (*views.RetainedCheckpoint, error) {
 // effectsOf compares the target with the running checkpoint. verifiedTarget is the result of withSecretsVerified.
 // Only an unreadable plan of the target is an error. Other failures are listed as not checked, so that they cannot prevent
 // a rollback.
+//
+// A deleted public route appears only as a route that returns, and a rule in a custom backend or map only as a part that
+// differs.
 func (c *Command) effectsOf(ctx context.Context, f *fleet, target, verifiedTarget *views.RetainedCheckpoint) (*effects, error) {
 	// 1. Read both checkpoints, and compare their outputs.
 	targetPlan, err := content.Plan(f.report.Input, target)

@@ -22,6 +22,8 @@ func MayBePublic(v *views.ServedRoute) bool {
 }
 
 // MayExpireBy reports whether an object has a certificate that expires by a time, or whose expiry is unknown.
+//
+// The dates are those of the checkpoint, so a certificate that was replaced since is not seen.
 func MayExpireBy(v *views.ServedRoute, t time.Time) bool {
 	if v.Status.State == views.RouteUnknown {
 		return true
@@ -36,6 +38,9 @@ func MayExpireBy(v *views.ServedRoute, t time.Time) bool {
 }
 
 // Print prints ServedRoutes in one of display.TableFormats. The table is that of the aggregated API, but always shows the hosts.
+//
+// In a blocked or pinned fleet, they show what is served, and not what resuming would open. Only the edits that the leader
+// reports as held or waiting are marked. The command then warns, and exits with 2.
 func Print(out io.Writer, all []*views.ServedRoute, format string, now time.Time) error {
 	if len(all) == 0 && display.IsTable(format) {
 		_, err := fmt.Fprintln(out, "No Ingresses or routes found.")

@@ -61,6 +61,8 @@ func addCommand(op plan.Operation, keywords string) string {
 
 // addServers adds servers with their backend's default-server keywords, or reuses draining ones with the same names.
 // The comparison after the update verifies their addresses, weights and states.
+//
+// The time that HAProxy needs to add a server grows with the number of servers in its backend, including draining ones.
 func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 	keywords, ok := c.servers().inheritedKeywords(ops[0].Backend)
 	if !ok {

@@ -33,6 +33,8 @@ const (
 
 // probeClient sends probes to one IP address. It uses plain connections instead of an HTTP client, so
 // that no name resolution, proxy or redirect can lead a probe elsewhere.
+//
+// If HAProxy's setting grace exceeds three seconds, the previous worker can answer a probe, and so hide a harmful change.
 type probeClient struct {
 	ip      netip.Addr
 	timeout time.Duration // limits one attempt

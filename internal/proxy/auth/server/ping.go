@@ -12,6 +12,10 @@ const pingHello = "\x0emax-frame-size\x03\x01"
 
 // Ping greets the server at a Unix socket as HAProxy does, and returns an error unless it responds before ctx ends.
 // A greeting waits in no queue, so neither a full queue nor a slow authentication server fails it.
+//
+// If the server hangs, the pod stays Ready, and the kubelet restarts the container after three failed probes, 10 seconds
+// apart. Repeated restarts end in CrashLoopBackOff, which makes the pod NotReady. If the agent is down, the container does
+// not learn that HAProxy has exited, so the pod takes its whole grace period to terminate.
 func Ping(ctx context.Context, socket string) error {
 	connection, err := (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	if err != nil {
