@@ -2,7 +2,7 @@
 # that has HAPTIC. `audit` installs only the API server, which reads HAPTIC's objects.
 mode: full
 
-# In audit mode, the namespaces of HAPTIC's templates (default `[haptic]`). In full mode, the
+# With `mode: audit`, the namespaces of HAPTIC's templates (default `[haptic]`). Otherwise, the
 # namespaces that get a fleet (default `[edge]`). Missing fleet namespaces are created.
 namespaces: null
 
@@ -20,7 +20,7 @@ certificates: issuer
 
 setupJob:
   # Apply the CRDs, the fleets' namespaces and the templates with a Job, so that Helm never owns or
-  # deletes them. If false, they are ordinary objects, which only `helm template` may render.
+  # deletes them. If false, they are part of the chart, which only `helm template` may render.
   enabled: true
   # How long a second Job waits for the templates to become Ready, after every installation, upgrade
   # and rollback. Helm fails if a template is rejected, also without `--wait`. 0 disables that Job.
@@ -45,7 +45,7 @@ global:
   imagePullSecrets: []
 
 ingress:
-  # In full mode, install the template that serves Ingresses, with its IngressClass and RBAC. If
+  # With `mode: full`, install the template that serves Ingresses, its IngressClass and RBAC. If
   # false, proxies stay NotReady until you create a template named `edge`.
   enabled: true
   # The IngressClass to create for the first fleet. Each further entry of `namespaces` gets
@@ -339,8 +339,7 @@ apiserver:
   existingNamespace: holdfast-system
   # Additional namespaces to serve: those of the releases that set `apiserver.enabled` to false.
   extraNamespaces: []
-  # One replica is active and the others are standbys. The default is 2 in full mode and 1 in audit
-  # mode.
+  # One replica is active and the others are standbys. The default is 2, or 1 with `mode: audit`.
   replicaCount: null
   # The port that the control plane connects to. Most firewalls allow the default, because it is the
   # kubelet's port.
@@ -363,7 +362,7 @@ apiserver:
     # The namespace of the log and its signing key. Use it for nothing else. It outlives the release.
     namespace: holdfast-log
   servedRoutes:
-    # In full mode, serve a ServedRoute for each Ingress and each route of the Gateway API. See `docs/tasks/inspect-routes.md`.
+    # With `mode: full`, serve a ServedRoute for each Ingress and each route of the Gateway API. See `docs/tasks/inspect-routes.md`.
     enabled: true
     # Allow the API server to read all Ingresses, and with `gatewayAPI.enabled` all Gateways, ListenerSets and routes.
     # If false, it cannot tell whether an edit is pending.
@@ -485,8 +484,8 @@ issuer:
   deploymentAnnotations: {}
 
 networkPolicy:
-  # Install NetworkPolicies. By default, full mode has them for all pods and audit mode only for the
-  # issuer.
+  # Install NetworkPolicies. By default, `mode: full` has them for all pods, and `mode: audit` only
+  # for the issuer.
   enabled: null
   # The peers that may read the proxies' metrics, which name the tenants. Null or an empty list allows
   # none. With `monitoring.enabled`, you must set a list.

@@ -18,7 +18,7 @@ func newServers(config *server.Config) *cobra.Command {
 	return &cobra.Command{
 		Use:     "servers [PREFIX]",
 		Short:   "List the servers that HAProxy has now, for the backends whose names start with PREFIX",
-		Example: "  # the backends of the namespace shop, with the Ingress library\n  holdfast-agent servers shop_",
+		Example: "  # the backends of the namespace shop, with the built-in template\n  holdfast-agent servers shop_",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(command *cobra.Command, args []string) error {
 			servers, err := haproxy.ListServers(command.Context(), filestore.Layout{Dir: config.Dir}.WorkerSocket(), "")

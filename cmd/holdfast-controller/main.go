@@ -32,8 +32,8 @@ func newCommand() *cobra.Command {
 		Use:   "holdfast-controller",
 		Short: "Render, deploy and retain the configuration of an HAProxy fleet",
 		Long: "holdfast-controller reconciles one HAProxyTemplateConfig. It renders the template from the watched\n" +
-			"resources, validates the output with HAProxy, deploys it to the agent in every proxy pod, and stores\n" +
-			"acknowledged outputs as checkpoints. Run two or more replicas; they elect a leader.",
+			"resources, validates the result with HAProxy, deploys it to the agent in every proxy pod, and stores\n" +
+			"acknowledged configurations as checkpoints. Run two or more replicas; they elect a leader.",
 		Example: "  # Run in a pod, with POD_NAME, POD_NAMESPACE and POD_IP set by the downward API\n" +
 			"  holdfast-controller --template=edge -v=2\n\n" +
 			"  # Run from a workstation against one namespace\n" +

@@ -50,7 +50,7 @@ func TestExportCommand(t *testing.T) {
 		{"to a directory", []string{"export", newest, "-f", healthy, "-o", directory, "--with-secrets"}, 0, "exported edge/" + newest + " to "},
 		{"destination exists", []string{"export", newest, "-f", healthy, "-o", directory}, exitError, "refusing to overwrite"},
 		{"verify the export", []string{"verify", "-f", directory}, 0, newest},
-		{"to an archive", []string{"export", newest, "-f", healthy, "-o", archive}, 0, "left out   "},
+		{"to an archive", []string{"export", newest, "-f", healthy, "-o", archive}, 0, "omitted    "},
 		{"no destination", []string{"export", newest, "-f", healthy}, exitError, "-o is required"},
 		{"no such directory", []string{"export", newest, "-f", healthy, "-o", filepath.Join(dir, "none/x")}, exitError, "no such file"},
 		{"no such checkpoint", []string{"export", "none", "-f", healthy, "-o", filepath.Join(dir, "y")}, exitError, "none matches"},

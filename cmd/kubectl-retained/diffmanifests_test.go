@@ -62,7 +62,7 @@ func TestDiffManifests_Results(t *testing.T) {
 		{"taken host", plainIngress, library + plainIngress + nginxIngress("b/b", "x.example/b"), 4, "HostTaken"},
 		{"forged age", plainIngress, library + plainIngress + backdated, 4, "Ingress a/0-old: PathTaken"},
 		{"other class", library, library + strings.Replace(plainIngress, "Name: nginx", "Name: typo", 1), 0, "not meant for this fleet: Ingress a/a"},
-		{"gate", library + plainIngress, strings.Replace(library, "class: nginx", "class: typo", 1) + plainIngress, 4, "the gate would refuse"},
+		{"gate", library + plainIngress, strings.Replace(library, "class: nginx", "class: typo", 1) + plainIngress, 4, "the removal check would refuse"},
 		{"gate allows deletions", library + plainIngress, library + "    limits: {maxConnections: 4000}\n", 1, "haproxy.cfg"},
 		{"changed setting", library, library + "    limits: {maxConnections: 4000}\n", 1, "spec.ingress.limits.maxConnections: (none) -> 4000"},
 		{"added rule", library, library + "    requestRules: http-request deny if { path_beg /.git }\n", 1, "path_beg /.git"},
@@ -226,7 +226,7 @@ func TestDiffManifests_PredictsGateForDefaultCertificate(t *testing.T) {
 	}{
 		{"unknown Secret", template("old"), template("typo"), 2, "whether Secret a/typo exists"},
 		{"Secret in the files", template("old"), template("new") + secret, 1, "names another Secret"},
-		{"deleted Secret", template("old") + secret, template("new"), 4, "the gate would refuse it: the new default certificate, Secret a/new, is deleted"},
+		{"deleted Secret", template("old") + secret, template("new"), 4, "the removal check would refuse it: the new default certificate, Secret a/new, is deleted"},
 		{"first default certificate", libraryTemplate(t), template("new"), 1, "names another Secret"},
 		{"removed setting", template("old"), libraryTemplate(t), 1, "names another Secret"},
 		{"same Secret", template("old"), template("old") + "    limits: {maxConnections: 4000}\n", 1, "maxConnections"},

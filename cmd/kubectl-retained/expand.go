@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
 )
 
-const expandHelp = `Print the complete template that spec.ingress stands for, with the Ingress
-library of the plugin's own release. The command changes nothing.
+const expandHelp = `Print the complete template that spec.ingress stands for, with the built-in
+template of the plugin's own release. The command changes nothing.
 
 You can edit the result, and apply it as a custom template. Upgrades then no
 longer update its rules, and the access to its routes is reported as Unknown.

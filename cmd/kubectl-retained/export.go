@@ -17,10 +17,10 @@ const exportHelp = `Export a checkpoint to a directory, or to an archive if the 
 .tar.gz or .tgz. Other formats and standard output are refused.
 
 The export contains the stored objects, the configuration and files as the
-proxies had them, and a manifest that lists everything that was left out. An
-export from a cluster also has an attestation, in which the API server signs its
-verdict, the time and the digest of the export. The addresses of your
-applications' pods are normally not part of a checkpoint or its export.
+proxies had them, and a manifest that lists everything that was omitted. An
+export from a cluster also has an attestation, in which the API server signs the
+result of its verification, the time and the digest of the export. The addresses
+of your applications' pods are normally not part of a checkpoint or its export.
 
 You can verify an export without a cluster: verify -f EXPORT --key FILE. A
 damaged checkpoint can be exported too, but its damaged files are not extracted.

@@ -39,7 +39,7 @@ func TestDiffManifests_GatewayAPI(t *testing.T) {
 		"absent defaults":   {withDefaults, site, 0, "NoChange"},
 		"other version":     {site, edited("k8s.io/v1, kind: HTTPRoute", "k8s.io/v1beta1, kind: HTTPRoute"), 0, "NoChange"},
 		"turned on":         {edited(turnedOn, ""), site, 1, added},
-		"turned off":        {site, edited(turnedOn, ""), 4, "the gate would refuse"},
+		"turned off":        {site, edited(turnedOn, ""), 4, "the removal check would refuse"},
 		"absent Namespace":  {"", edited(namespaceManifest, ""), 1, added},
 		"first route":       {edited(routeManifest, ""), site, 1, "HTTPRoutes: 1, namespaces: 1.\nHTTPRoute a/site:"},
 		"GRPCRoute":         {site, edited("HTTPRoute", "GRPCRoute"), 1, "HTTPRoutes: 1, GRPCRoutes: 1"},

@@ -183,7 +183,7 @@ func TestOnCall_OtherLibrary(t *testing.T) {
 	c.expect("expand", "use the plugin of release v0.9.0", "!frontend web")
 	c.expect("diff -f -", "x.example", "use the plugin of release v0.9.0")
 	c.expect("pause"+unattended, "Set the pin")
-	c.expect("resume"+unattended, "WARNING: another Ingress library", "v0.9.0", "Removed the pin")
+	c.expect("resume"+unattended, "WARNING: another built-in template", "v0.9.0", "Removed the pin")
 }
 
 func TestOnCall_NameIsTheOnlyIdentifier(t *testing.T) {
@@ -396,7 +396,7 @@ func TestDiffManifests_ReadsTemplateOfSetupJob(t *testing.T) {
 	typo := strings.Replace(library, "class: nginx", "class: typo", 1)
 	chart := wrap("holdfast-setup", library)
 	expectLocalDiff(t, chart+plainIngress, chart+plainIngress, 0, "NoChange")
-	expectLocalDiff(t, chart+plainIngress, wrap("holdfast-setup-edge", typo)+plainIngress, 4, "the gate would refuse")
+	expectLocalDiff(t, chart+plainIngress, wrap("holdfast-setup-edge", typo)+plainIngress, 4, "the removal check would refuse")
 	inNamespace := func(name string) string {
 		return strings.Replace(customTemplate("", ""), "name: edge", "name: edge, namespace: "+name, 1)
 	}

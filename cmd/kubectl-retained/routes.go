@@ -32,7 +32,7 @@ With the namespace of a fleet, the command lists all routes of that fleet.
 This requires the retained-auditor role there, or the retained-viewer role in
 all namespaces. With any other namespace, it lists the routes in it.
 
-The command reads the views of the aggregated API. If it cannot, or
+The command reads ServedRoutes from the aggregated API. If it cannot, or
 with -f for a backup or an export, it computes them from the checkpoints. Then
 an edit is shown as Pending only if the leader reports it as held or waiting.
 While the fleet is pinned, blocked or without a leader, such a list shows what

@@ -24,7 +24,7 @@ It also counts the Ingresses and routes that are not Served, and names the five
 worst. That requires the aggregated API and a role in all namespaces. They do
 not change the exit code, because a tenant's mistake is no fault of the fleet.
 
-The verdicts come from the aggregated API, which requires the retained-viewer
+The conditions come from the aggregated API, which requires the retained-viewer
 role, and are the same for every user. If that API is unavailable, the command
 prints a warning and computes them from the stored objects that you can read.
 With -f, it treats the newest timestamp in the files as the current time. The
@@ -170,10 +170,10 @@ func readStatus(
 }
 
 const reportHelp = `Generate an HTML report for an audit or after an incident. It begins with the
-numbers of public routes, of openings (losses of protection), and of
+numbers of public routes, of weakenings (losses of protection), and of
 certificates that expire within 30 days. If its data is incomplete, a number is
 shown as "At least" or "Unknown". The report also has a timeline of checkpoints
-and pins, the status, the change log, and the verdict on each checkpoint.
+and pins, the status, the change log, and the state of each checkpoint.
 
 The report is a single file with no scripts or external resources. It includes
 the names of routes, hosts, files, backends and pods, but no configuration

@@ -171,7 +171,7 @@ func TestVerify_SumsUpUnreadSecrets(t *testing.T) {
 	code, out, _ := runAgainst(t, boundInNamespace(clitest.New(t).WithAPI(t), clitest.DeniedToAuditor), "edge", "verify")
 	_, result, _ := strings.Cut(out, "No damage was found, but verification was incomplete. ")
 	const want = "The configurations and 10 of their 14 files were checked. The others are in Secrets that you may not read. " +
-		"The API server checks them, and its RetainedCheckpoints show the verdict."
+		"The API server checks them, and its RetainedCheckpoints show the result."
 	if code != 2 || result != want || strings.Contains(out, "NotPermitted:") {
 		t.Errorf("got the exit code %d, want 2 and only the summary %q:\n%s", code, want, out)
 	}

@@ -52,7 +52,7 @@ func TestAPI_WarnsAboutNamespacesThatAreNotServed(t *testing.T) {
 
 	all.feed.omitted.Store(strings.Fields("l k j i h g f e d c b a"))
 	for _, path := range []string{"/retainedcheckpoints", "/deploymentintents", "/deploymentintents?watch=true"} {
-		check(all, path, "cannot read these namespaces, so their views are omitted: a, b, c, d, e, f, g, h, i, j and 2 more;")
+		check(all, path, "cannot read these namespaces, so their objects are omitted: a, b, c, d, e, f, g, h, i, j and 2 more;")
 		check(all, "/namespaces/edge"+path, "")
 	}
 }

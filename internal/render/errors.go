@@ -19,7 +19,7 @@ const (
 	// malformed.
 	ReasonTemplateInvalid Reason = "TemplateInvalid"
 	// ReasonTemplateOutdated means that Validated is False, because an Ingress needs maps and rules of the
-	// Ingress library that the template lacks.
+	// built-in template that the template lacks.
 	ReasonTemplateOutdated Reason = "TemplateOutdated"
 	// ReasonRenderFailed means that Validated is False, because a template failed on its input
 	// data.
@@ -27,7 +27,7 @@ const (
 	// ReasonInputUnavailable means that Validated is False, because a watched resource is not
 	// installed or is forbidden, or because a critical HTTP resource was never fetched.
 	ReasonInputUnavailable = Reason(fleetstatus.ReasonInputUnavailable)
-	// ReasonTooLarge means that Validated is False, because the output exceeds a size limit.
+	// ReasonTooLarge means that Validated is False, because the configuration exceeds a size limit.
 	ReasonTooLarge Reason = "TooLarge"
 )
 

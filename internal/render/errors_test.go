@@ -361,7 +361,7 @@ func TestRender_EnforcesLimits(t *testing.T) {
 			name:     "an output that is too large",
 			template: templateOf(head + "{{ range until 1000 }}# {{ repeat 30000 \"x\" }}\n{{ end }}"),
 			want:     Error{Reason: ReasonTooLarge, Template: "haproxyConfig"},
-			message:  "the output exceeds the limit of 20971520 bytes",
+			message:  "the rendered text exceeds the limit of 20971520 bytes",
 		},
 	})
 }

@@ -32,7 +32,7 @@ func checkRule(line string) error {
 	case allows && words[0] == "http-request":
 		return errors.New(`allow would also skip routing; to admit only some requests, use "http-request deny unless"`)
 	case allows && words[0] == "http-after-response":
-		return errors.New("allow would also skip the response rules of the library; add a condition to your own rules instead")
+		return errors.New("allow would also skip the response rules of the built-in template; add a condition to your own rules instead")
 	}
 	return nil
 }

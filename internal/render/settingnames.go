@@ -36,7 +36,7 @@ func (r *Renderer) userLocation(at Location) Location {
 		if lines := strings.Split(r.sources[configTemplate], "\n"); at.Line > 0 && at.Line <= len(lines) {
 			directive = syntax.Keyword(lines[at.Line-1])
 		}
-		return Location{Template: cmp.Or(settingsByDirective[directive], "the Ingress library")}
+		return Location{Template: cmp.Or(settingsByDirective[directive], "the built-in template")}
 	}
 	return at
 }

@@ -157,7 +157,7 @@ func validateFile(path string, family checkpoint.Family, content, configuration 
 // number filled in.
 func validateLines(name string, text []byte, check func(line string) *Error) *Error {
 	if !utf8.Valid(text) {
-		return &Error{Reason: ReasonRenderFailed, Template: name, Err: errors.New("the output is not valid UTF-8, so it cannot be stored")}
+		return &Error{Reason: ReasonRenderFailed, Template: name, Err: errors.New("the rendered text is not valid UTF-8, so it cannot be stored")}
 	}
 
 	number := 0

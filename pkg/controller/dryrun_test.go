@@ -311,7 +311,7 @@ func TestDryRun_PredictsGateOnResume(t *testing.T) {
 				}
 				var text strings.Builder
 				s.must(dryrun.PrintPending(t.Context(), &text, s.pluginCluster(""), namespace, tplName))
-				if strings.Contains(text.String(), "the gate will refuse") != rollsBack {
+				if strings.Contains(text.String(), "the removal check will refuse") != rollsBack {
 					t.Errorf("wrong prediction:\n%s", &text)
 				}
 				s.setPin("")

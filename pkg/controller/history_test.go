@@ -327,7 +327,7 @@ func TestHistory_NamesWriterOfTemplateOnlyForAnEditThatSetsFields(t *testing.T) 
 
 func TestChangeHeld_SaysWhetherTheEditClosesRoutes(t *testing.T) {
 	for annotations, want := range map[string]string{
-		"tag: faulty":                    "This object is held, and its proven revision stays in use: ",
+		"tag: faulty":                    "This object is held, and its last known good version stays in use: ",
 		"tag: faulty, " + adminAllowList: "This object is held, and its requests get 403: ",
 	} {
 		runTenants(t, func(t *testing.T, s *tenants) {

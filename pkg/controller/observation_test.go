@@ -64,7 +64,7 @@ func TestObservation_RejectsAfterTwoTrials(t *testing.T) {
 				s.setSite("a/a", "waited")
 				pass(trialTime)
 				s.expectServed("waited")
-				s.expectCondition(v1alpha1.ConditionReady, "Unknown Progressing", "observes its traffic", "first trial")
+				s.expectCondition(v1alpha1.ConditionReady, "Unknown Progressing", "observes its traffic", "first run")
 				pass(trialTime)
 				s.expectLockoutRejected()
 				s.restart()

@@ -115,7 +115,7 @@ func TestSignature_ForgedInputsAreIgnored(t *testing.T) {
 					s.expectHistory("a1 b1")
 					s.expectCondition(v1alpha1.ConditionValidated, "True")
 					s.expectCondition(v1alpha1.ConditionInputsStored, "True")
-					if events := s.warnings(status.ReasonInputsNotStored); len(events) != 1 || !strings.Contains(events[0], "ignoring the stored inputs") {
+					if events := s.warnings(status.ReasonInputsNotStored); len(events) != 1 || !strings.Contains(events[0], "ignoring the stored versions") {
 						t.Errorf("events = %q, want one about the forgery", events)
 					}
 					if s.pod.serves("forged") || strings.Contains(fmt.Sprint(s.keySecret().Data), fmt.Sprint(planted)) {
@@ -147,7 +147,7 @@ func TestSignature_BlockedLeadersSignNoForgery(t *testing.T) {
 		pass(3 * time.Minute)
 		s.restart()
 		s.expectHistory("a1 b1")
-		s.expectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotStored, "ignoring the stored inputs")
+		s.expectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotStored, "ignoring the stored versions")
 	})
 }
 

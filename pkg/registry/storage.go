@@ -73,10 +73,10 @@ type Coverage struct {
 }
 
 // verifyingWarning is the Warning header during the initial verification.
-const verifyingWarning = views.VerifyingWarning + " after its start; those with the reason Verifying have no verdict yet"
+const verifyingWarning = views.VerifyingWarning + " after its start; those with the reason Verifying have no result yet"
 
 // omittedWarning is the format of the Warning header that names the omitted namespaces.
-const omittedWarning = views.OmittedWarning + ", so their views are omitted: %s; request one of them to see the cause"
+const omittedWarning = views.OmittedWarning + ", so their objects are omitted: %s; request one of them to see the cause"
 
 // unwatchedWarning is the format of the Warning header that names the resources that cannot be watched.
 const unwatchedWarning = views.UnwatchedWarning +
@@ -287,7 +287,7 @@ func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 // stale. For a request across all namespaces, it returns those that the response omits.
 func (s *Storage[V, P]) checkFresh(namespace string) (omitted []string, err error) {
 	if err := s.coverage.CheckFresh(namespace); err != nil {
-		return nil, NewUnavailable(s.resource.GroupResource, "", "views are not available: "+err.Error())
+		return nil, NewUnavailable(s.resource.GroupResource, "", "the data is not available: "+err.Error())
 	}
 	if namespace != "" {
 		return nil, nil

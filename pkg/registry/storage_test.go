@@ -184,7 +184,7 @@ func TestStorage_WarnsAboutIncompleteResponses(t *testing.T) {
 			coverage:  omitsMany,
 			namespace: allNamespaces,
 			want: views.OmittedWarning +
-				", so their views are omitted: a, b, c, d, e, f, g, h, i, j and 2 more; request one of them to see the cause",
+				", so their objects are omitted: a, b, c, d, e, f, g, h, i, j and 2 more; request one of them to see the cause",
 		},
 		{name: "an available namespace", coverage: omitsMany, namespace: "edge"},
 		{name: "all unlisted fleets", coverage: hasUnlisted, namespace: allNamespaces, want: views.UnlistedFleetsWarning + ": ingress, partner"},

@@ -20,9 +20,10 @@ import (
 const (
 	// reasonNotReported means that a new checkpoint differs in more than its servers, and no reported change explains it.
 	reasonNotReported = "NotReported"
-	// reasonContentAdded means that the content of the current output was recorded later than its deployment.
+	// reasonContentAdded means that the content of the current configuration was recorded later than its
+	// deployment.
 	reasonContentAdded = "ContentAdded"
-	// reasonDrift means that the controller reported that a pod differed from its output.
+	// reasonDrift means that the controller reported that a pod differed from its configuration.
 	reasonDrift = "DriftDetected"
 	// reasonReplaced means that no promoted checkpoint uses a damaged version of the object anymore.
 	reasonReplaced = "Replaced"

@@ -9,7 +9,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// reasonNotIntended means that the ordinary output got a checksum that no intent had.
+// reasonNotIntended means that the current HAProxyCfg got a checksum that no intent had.
 const reasonNotIntended = "NotIntended"
 
 // checksumMonitor detects tampering with the ordinary (non-checkpoint) HAProxyCfg that also changed spec.checksum.

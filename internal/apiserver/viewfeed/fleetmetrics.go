@@ -22,9 +22,9 @@ var (
 	proxiesDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "proxies"),
 		"Number of proxy pods by state (ready or not_ready), without terminating pods. Absent if the pods are not known.",
 		[]string{"template_namespace", "template", "state"}, nil)
-	routesDesc        = fleetDesc("routes", "Number of routes in the intended output.")
-	backendsDesc      = fleetDesc("backends", "Number of backends in the intended output.")
-	emptyBackendsDesc = fleetDesc("backends_without_endpoints", "Number of backends in the intended output that have no servers.")
+	routesDesc        = fleetDesc("routes", "Number of routes in the intended configuration.")
+	backendsDesc      = fleetDesc("backends", "Number of backends in the intended configuration.")
+	emptyBackendsDesc = fleetDesc("backends_without_endpoints", "Number of backends in the intended configuration that have no servers.")
 	heldDesc          = fleetDesc("held_changes", "Number of inputs whose newest revision is not in use.")
 	recoveringDesc    = fleetDesc("recovering", "1 while replacement pods are started from a checkpoint, otherwise 0.")
 	expirationDesc    = fleetDesc("certificate_expiration_timestamp_seconds", "Unix time at which the first of a fleet's certificates expires. Absent if no certificate can be read.")

@@ -45,7 +45,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return &Metrics{
 		fleets:      fleets,
 		Checkpoints: auto.NewGaugeVec(gauge("checkpoints", "Number of stored checkpoints by verification state: Verified, Damaged or Unknown."), []string{"state"}),
-		Evaluations: auto.NewCounter(counter("evaluations_total", "Number of checkpoint evaluations, including those that did not change a view.")),
+		Evaluations: auto.NewCounter(counter("evaluations_total", "Number of checkpoint evaluations, including those that did not change a RetainedCheckpoint.")),
 		LiveReads:   auto.NewCounterVec(counter("live_reads_total", "Number of reads made in addition to the watches, by task (checkpoint, list, child or lease) and outcome (ok, absent, changed or failed)."), []string{"task", "outcome"}),
 		Streams:     auto.NewGaugeVec(gauge("stream_state", "Number of watches on stored objects, by kind and state (waiting, streaming, absent or forbidden)."), []string{"kind", "state"}),
 		Failing: auto.NewGaugeVec(gauge("stream_failing_since_timestamp_seconds",

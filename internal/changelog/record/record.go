@@ -41,7 +41,8 @@ func FleetOf(r *views.ChangeRecord) Fleet {
 
 // Reasons of the Gap records in the access chain.
 const (
-	// ReasonAccessNotCompared means that the leader could not compare the access of an output with that of the previous one.
+	// ReasonAccessNotCompared means that the leader could not compare the access of a configuration with that of the
+	// previous one.
 	ReasonAccessNotCompared = "AccessNotCompared"
 	// ReasonWeakeningsDropped means that losses of protection exceeded a bound, or that the controller's list of them was lost.
 	ReasonWeakeningsDropped = "WeakeningsDropped"

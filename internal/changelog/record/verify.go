@@ -75,7 +75,7 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 
 		r := keys.OpenAt(claimed.Status.Envelope, fleet, link.Chain, link.Sequence, claimed.Status.Time.Time)
 		if r.Status.Problem == "" && !sameView(r, claimed) {
-			r.Status.Problem = "the view differs from its signed payload"
+			r.Status.Problem = "the record differs from its signed payload"
 		}
 
 		chains[link.Chain] = append(chains[link.Chain], r)

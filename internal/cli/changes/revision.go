@@ -148,7 +148,7 @@ func revisionAt(l *Log, at, now time.Time) (*PastOutput, error) {
 	case current.Status.Content == nil && next.Status.Checksum == current.Status.Checksum:
 		found.Record = next // the content arrived late
 		if outcome := current.Status.Outcome; outcome == views.OutcomePending || outcome == views.OutcomeRefused {
-			found.Warnings = append(found.Warnings, fmt.Sprintf("this output was %s, and the log does not show that a proxy ran it before %s",
+			found.Warnings = append(found.Warnings, fmt.Sprintf("this configuration was %s, and the log does not show that a proxy ran it before %s",
 				outcome, display.FormatTime(next.Status.Time.Time)))
 		}
 	case next.Status.Reported != nil && at.Sub(next.Status.Reported.Time.Time) > time.Second:

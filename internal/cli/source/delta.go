@@ -65,7 +65,7 @@ func (r *Report) verifyDelta(inv *inventory.Namespace, intent *views.DeploymentI
 		severity = checkpoint.Note // An export never has the delta, and its checkpoint is complete without it.
 	}
 
-	r.AddNotice(template.Namespace, severity, reason, "the delta of template %s in %s: %s", template.Name, id, message)
+	r.AddNotice(template.Namespace, severity, reason, "the stored difference of template %s in %s: %s", template.Name, id, message)
 	switch state {
 	case checkpoint.Damaged:
 		inv.SetDeltaProblem(template.Name, fleetstatus.False(reason, "%s: %s", id, message))
@@ -96,7 +96,7 @@ func (in *Input) checkDelta(
 	if err != nil {
 		return checkpoint.Damaged, checkpoint.ReasonContentModified, err.Error()
 	}
-	return checkpoint.Note, fleetstatus.ReasonDeltaStored, "it rebuilds the intended output from checkpoint " + d.Parent.Name
+	return checkpoint.Note, fleetstatus.ReasonDeltaStored, "it rebuilds the intended configuration from checkpoint " + d.Parent.Name
 }
 
 func (in *Input) explainAbsentDelta(id ObjectKey) (checkpoint.State, checkpoint.Reason, string) {

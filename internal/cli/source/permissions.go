@@ -107,7 +107,7 @@ var (
 		{inventory.KindLease, "the intent and the leader are unknown", auditorGrantsIt},
 		{
 			v1alpha1.KindSecret, "certificates, and the checksums that cover them, were not verified",
-			"Secrets hold private keys, so no Holdfast role for people grants it. The API server's verdict, which kubectl get shows, covers them",
+			"Secrets hold private keys, so no Holdfast role for people grants it. The API server's verification, which kubectl get shows, covers them",
 		},
 	}
 	// statusOmissions covers the kinds that matter only to the status and the HTML report.

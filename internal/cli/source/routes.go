@@ -115,7 +115,7 @@ func (c *Cluster) listFleetServed(ctx context.Context) (found []*views.ServedRou
 	}
 
 	if err == nil && len(found) == 0 {
-		err = errors.New("no view names the fleet, which either has no routes or does not report them")
+		err = errors.New("no ServedRoute names the fleet, which either has no routes or does not report them")
 	}
 	return found, cmp.Or(everywhere.Omitted(), err)
 }

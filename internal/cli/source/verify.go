@@ -258,7 +258,7 @@ func (r *Report) notePublished() {
 	for _, intent := range r.Intents {
 		if c := inventory.FindCondition(intent.Status.Conditions, views.ConditionPublished); c.Status == metav1.ConditionFalse {
 			r.AddNotice(intent.Namespace, checkpoint.Note, checkpoint.Reason(c.Reason),
-				"the ordinary output of template %s is damaged, which does not affect recovery: %s", intent.Name, c.Message)
+				"the current HAProxyCfg of template %s is damaged, which does not affect recovery: %s", intent.Name, c.Message)
 		}
 	}
 }

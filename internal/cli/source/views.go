@@ -43,7 +43,7 @@ const (
 var ErrNotServed = errors.New("the aggregated API does not serve namespace")
 
 // ErrVerifying means that the aggregated API works, but has not finished its initial verification.
-var ErrVerifying = errors.New("the API server has just started, and some verdicts are still unknown")
+var ErrVerifying = errors.New("the API server has just started, and some checkpoints are not verified yet")
 
 // ErrNoResponse means that a request timed out.
 var ErrNoResponse = errors.New("no response")

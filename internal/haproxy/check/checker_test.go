@@ -98,7 +98,7 @@ var checks = []struct {
 		name:    "a path outside the directory is not written",
 		output:  output(listener, file("../x", "")),
 		want:    Unknown,
-		message: `writing the output to the temporary directory: path "../x" is outside the output directory`,
+		message: `writing the configuration to the temporary directory: path "../x" is outside the configuration directory`,
 	},
 }
 

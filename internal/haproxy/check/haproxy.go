@@ -71,7 +71,7 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *lo
 		}
 	}()
 	if err := writeOutput(dir.Name(), output); err != nil {
-		return verdict, fmt.Errorf("writing the output to the temporary directory: %w", withoutPath(err))
+		return verdict, fmt.Errorf("writing the configuration to the temporary directory: %w", withoutPath(err))
 	}
 
 	// Run HAProxy outside the output directory, as the proxy pods do. Otherwise a relative path that HAProxy resolves
@@ -112,7 +112,7 @@ func writeOutput(dir string, output *checkpoint.Output) error {
 
 	for _, a := range output.Artifacts {
 		if !filepath.IsLocal(a.RuntimePath) {
-			return fmt.Errorf("path %q is outside the output directory", a.RuntimePath)
+			return fmt.Errorf("path %q is outside the configuration directory", a.RuntimePath)
 		}
 
 		path := filepath.Join(dir, a.RuntimePath)

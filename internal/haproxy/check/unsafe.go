@@ -125,7 +125,7 @@ func wordsProblem(words []string) string {
 		return fmt.Sprintf("'%s' can run code during validation", found[1])
 	}
 
-	const outside = "'%s' would open a file outside the output"
+	const outside = "'%s' would open a file outside the configuration"
 	if at := slices.Index(words, "default-path"); at >= 0 && at+1 < len(words) && (words[at+1] == "origin" || words[at+1] == "parent") {
 		return fmt.Sprintf(outside, words[at])
 	}

@@ -84,7 +84,7 @@ func (g *Graph) BackendTLS(index *secrets.Index) *BackendTLS {
 func (g *Graph) tlsPolicies() []*tlsPolicy {
 	byName := map[model.Object]*tlsPolicy{}
 	for _, p := range g.in.Waiting.BackendTLS {
-		err := errors.New("it has not been checked yet; wait for the next output")
+		err := errors.New("it has not been checked yet; wait for the next configuration")
 		byName[p.Object()] = &tlsPolicy{BackendTLSPolicy: p, ports: p.targets(), err: err, reason: "Pending"}
 	}
 

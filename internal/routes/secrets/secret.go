@@ -119,7 +119,7 @@ func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *par
 		rejected: rejected,
 	}
 	for _, s := range waiting {
-		x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: "has not been checked yet; wait for the next output"}
+		x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: "has not been checked yet; wait for the next configuration"}
 	}
 
 	for _, s := range rendered {

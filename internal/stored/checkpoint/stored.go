@@ -126,7 +126,7 @@ func (e PodEntry) whyNotReceipt(checksum, planID string) string {
 	case e.LastError != "":
 		return "lastError is not empty"
 	case !receiptModes[e.Mode]:
-		return fmt.Sprintf("mode %s does not mean that the output was applied", quote(e.Mode))
+		return fmt.Sprintf("mode %s does not mean that the configuration was applied", quote(e.Mode))
 	}
 	return ""
 }

@@ -25,9 +25,9 @@ const (
 
 var (
 	// ErrTooLarge means that a delta exceeds MaxBytes.
-	ErrTooLarge    = errors.New("the delta exceeds 1 MiB")
-	errMalformed   = errors.New("the delta is malformed or has another parent")
-	errOtherOutput = errors.New("the delta does not yield the intended output")
+	ErrTooLarge    = errors.New("the stored difference exceeds 1 MiB")
+	errMalformed   = errors.New("the stored difference is malformed or has another parent")
+	errOtherOutput = errors.New("the stored difference does not yield the intended configuration")
 )
 
 // manifest has the parts of a stored output that are neither its plan nor the content of a file.

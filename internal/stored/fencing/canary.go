@@ -14,11 +14,13 @@ const MaxRejectedCanaries = 5
 type CanaryReason string
 
 const (
-	// CanaryProbeFailed means that a probe passed before the pod loaded the output and failed afterwards.
+	// CanaryProbeFailed means that a probe passed before the pod loaded the configuration and failed
+	// afterwards.
 	CanaryProbeFailed CanaryReason = "ProbeFailed"
-	// CanaryLoadFailed means that HAProxy in the pod did not load the output.
+	// CanaryLoadFailed means that HAProxy in the pod did not load the configuration.
 	CanaryLoadFailed CanaryReason = "LoadFailed"
-	// CanaryTrafficRefused means that HAProxy refused more than half of the traffic that it forwarded before, in both trials.
+	// CanaryTrafficRefused means that HAProxy refused more than half of the traffic that it forwarded before, in both
+	// runs of the canary.
 	CanaryTrafficRefused CanaryReason = "TrafficRefused"
 	// CanaryNoResult means that several canaries in a row had no result, for example because the
 	// agent restarted or the traffic stopped.
@@ -174,7 +176,7 @@ func (c CanaryRecord) comparable() CanaryRecord {
 // Subject names what the canary tests, for the start of a sentence.
 func (c *CanaryRecord) Subject() string {
 	if c.Release != "" {
-		return "The Ingress library of release " + c.Release
+		return "The built-in template of release " + c.Release
 	}
 	return fmt.Sprintf("Generation %d", c.Generation)
 }
@@ -202,7 +204,7 @@ func (c *CanaryRecord) describeRunning() string {
 		text += ", which observes its traffic"
 	}
 	if !c.Lockout.IsZero() {
-		text += "; most requests were refused in the first trial"
+		text += "; most requests were refused in the first run"
 	}
 	return text
 }

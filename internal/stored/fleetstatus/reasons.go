@@ -10,15 +10,15 @@ const (
 	ReasonReady checkpoint.Reason = "Ready"
 	// ReasonRecoverable means that a replacement pod would start.
 	ReasonRecoverable checkpoint.Reason = "Recoverable"
-	// ReasonDeltaStored means that a replacement pod would start, although the intended output has no checkpoint yet.
-	// It would be rebuilt from an earlier checkpoint and a delta.
+	// ReasonDeltaStored means that a replacement pod would start, although the intended configuration has no checkpoint
+	// yet. It would be rebuilt from an earlier checkpoint and a stored difference.
 	ReasonDeltaStored checkpoint.Reason = "DeltaStored"
 	// ReasonScaledToZero means that the template is Ready without proxies, because none are desired.
 	ReasonScaledToZero checkpoint.Reason = "ScaledToZero"
 	// ReasonProgressing means that a new leader is taking over, or that the template's current generation is still
 	// being validated, tested on its canary or sent to the proxies.
 	ReasonProgressing checkpoint.Reason = "Progressing"
-	// ReasonNotReported means that the controller does not store the evidence for a verdict. That is normal for
+	// ReasonNotReported means that the controller does not store the evidence for a condition. That is normal for
 	// HAPTIC.
 	ReasonNotReported checkpoint.Reason = "NotReported"
 )
@@ -49,16 +49,17 @@ const (
 	// while the proxies run the pinned checkpoint, although the template is untested.
 	ReasonPinned checkpoint.Reason = "Pinned"
 	// ReasonPinUnusable means that the pinned checkpoint is missing or damaged, or that HAProxy rejects it. The
-	// proxies keep their output.
+	// proxies keep their configuration.
 	ReasonPinUnusable checkpoint.Reason = "PinUnusable"
 	// ReasonPinIgnored means that a template in strict mode has a pin, which takes effect when strict mode is turned off.
 	ReasonPinIgnored checkpoint.Reason = "PinIgnored"
 	// ReasonNoReadyProxy means that no proxy pod is Ready, so no request is served.
 	ReasonNoReadyProxy checkpoint.Reason = "NoReadyProxy"
-	// ReasonProxiesOverdue means that a Ready proxy has not loaded an output that was recorded more than 30 seconds
-	// ago.
+	// ReasonProxiesOverdue means that a Ready proxy has not loaded a configuration that was recorded more than 30
+	// seconds ago.
 	ReasonProxiesOverdue checkpoint.Reason = "ProxiesOverdue"
-	// ReasonProxiesUnverified means that the leader does not know which output or endpoints a Ready proxy has.
+	// ReasonProxiesUnverified means that the leader does not know which configuration or endpoints a Ready proxy
+	// has.
 	ReasonProxiesUnverified checkpoint.Reason = "ProxiesUnverified"
 	// ReasonEndpointsStale means that the endpoints of a Ready proxy have been unconfirmed or unapplied for more than
 	// 30 seconds.
@@ -79,7 +80,7 @@ const (
 	// different intents.
 	ReasonLeaseInvalid checkpoint.Reason = "LeaseInvalid"
 	// ReasonHAProxyDiffers means that a replacement pod would start, but the pods run a different HAProxy version than
-	// the one that validates outputs.
+	// the one that validates configurations.
 	ReasonHAProxyDiffers checkpoint.Reason = "HAProxyDiffers"
 )
 
@@ -87,14 +88,14 @@ const (
 const (
 	// ReasonNoIntent means that no deployment was ever recorded.
 	ReasonNoIntent checkpoint.Reason = "NoIntent"
-	// ReasonNoCheckpoint means that the intended output has neither a promoted checkpoint nor a usable delta. This is
-	// normal for a few seconds after the first or a very large change, and after every change in strict mode.
-	// Recovery never falls back to an older checkpoint.
+	// ReasonNoCheckpoint means that the intended configuration has neither a promoted checkpoint nor a usable stored
+	// difference. This is normal for a few seconds after the first or a very large change, and after every change in
+	// strict mode. Recovery never falls back to an older checkpoint.
 	ReasonNoCheckpoint checkpoint.Reason = "NoCheckpoint"
 	// ReasonStoreUnreadable means that the controller could not read the Leases, the checkpoints or their files.
 	ReasonStoreUnreadable checkpoint.Reason = "StoreUnreadable"
 	// ReasonCheckpointDamaged means that the leader found the intended checkpoint, the HAProxyCfg that lists it, or the
-	// delta or its parent modified or deleted.
+	// stored difference or its base modified or deleted.
 	ReasonCheckpointDamaged checkpoint.Reason = "CheckpointDamaged"
 	// ReasonRetrying means that a pod or a stored object was changing, or that an attempt to start a pod did not
 	// finish.
@@ -103,8 +104,8 @@ const (
 	ReasonPodUnreachable checkpoint.Reason = "PodUnreachable"
 	// ReasonPodUnverified means that a pod's agent responds, but cannot prove which configuration its HAProxy runs.
 	ReasonPodUnverified checkpoint.Reason = "PodUnverified"
-	// ReasonPodDiffers means that a configured pod has another output or other files than the checkpoint, or belongs
-	// to another template.
+	// ReasonPodDiffers means that a configured pod has another configuration or other files than the checkpoint, or
+	// belongs to another template.
 	ReasonPodDiffers checkpoint.Reason = "PodDiffers"
 	// ReasonCheckFailed means that the controller's HAProxy binary rejects the checkpoint.
 	ReasonCheckFailed checkpoint.Reason = "CheckFailed"
@@ -129,21 +130,22 @@ const (
 	// ReasonNotVerified means that the checkpoint is damaged, or could not be fully verified. Its Verified condition
 	// has the cause.
 	ReasonNotVerified checkpoint.Reason = "NotVerified"
-	// ReasonNotIntended means that the checkpoint is not the intended output.
+	// ReasonNotIntended means that the checkpoint is not the intended configuration.
 	ReasonNotIntended checkpoint.Reason = "NotIntended"
 	// ReasonNotLoadable means that the running HAPTIC would reject the checkpoint, because a promoted checkpoint is
 	// damaged, has no receipt or was written by another release.
 	ReasonNotLoadable checkpoint.Reason = "NotLoadable"
-	// ReasonNotRehearsed means that no rehearsal is recorded for the current output and term.
+	// ReasonNotRehearsed means that no dry run of recovery is recorded for the current configuration and
+	// term.
 	ReasonNotRehearsed checkpoint.Reason = "NotRehearsed"
 )
 
-// Reasons that HAPTIC writes, and that the views repeat.
+// Reasons that HAPTIC writes, and that the aggregated API repeats.
 const (
 	// ReasonConfigInvalid means that HAPTIC rejected the newest template, and continues with the previous one.
 	ReasonConfigInvalid checkpoint.Reason = "ConfigInvalid"
 	// ReasonLoadGateFailed means that no new HAPTIC controller can load the template.
 	ReasonLoadGateFailed checkpoint.Reason = "LoadGateFailed"
-	// ReasonHAProxyValidationFailed means that HAProxy rejected HAPTIC's newest output.
+	// ReasonHAProxyValidationFailed means that HAProxy rejected HAPTIC's newest configuration.
 	ReasonHAProxyValidationFailed checkpoint.Reason = "HAProxyValidationFailed"
 )

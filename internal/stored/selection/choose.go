@@ -95,7 +95,7 @@ func findUsable(t checkpoint.TemplateRef, s Snapshot, want checkpoint.OutputID) 
 			Message: "status.retainedConfigs is empty: no checkpoint has been promoted"}
 	}
 	return nil, &Refusal{Cause: CauseIntentOutranCheckpoint,
-		Message: fmt.Sprintf("the intent names plan %q with checksum %q, but none of the %d checkpoints holds that output", want.PlanID, want.Checksum, len(pointers)),
+		Message: fmt.Sprintf("the intent names plan %q with checksum %q, but none of the %d checkpoints holds that configuration", want.PlanID, want.Checksum, len(pointers)),
 		Remedy:  "Fix rendering. Recovery never falls back to an older checkpoint, and there is no override"}
 }
 

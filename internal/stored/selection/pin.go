@@ -32,7 +32,7 @@ func ResolvePin(pin string, pointers []checkpoint.Pointer, intendedChecksum stri
 }
 
 // ErrNotCurrent means that v1alpha1.PinCurrent names no checkpoint.
-var ErrNotCurrent = errors.New("the newest checkpoint does not hold the intended output")
+var ErrNotCurrent = errors.New("the newest checkpoint does not hold the intended configuration")
 
 // PinnedPointer resolves a pin against the pointers of the template's ordinary HAProxyCfg, which may be nil.
 func PinnedPointer(

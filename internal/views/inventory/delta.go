@@ -78,7 +78,7 @@ func (in *intentInput) recoverableFromDelta(d *Delta) fleetstatus.Verdict {
 	ofParent := func(conditionType string) fleetstatus.Verdict {
 		return verdictOf(FindCondition(d.Parent.Status.Conditions, conditionType))
 	}
-	parent := "checkpoint " + d.Parent.Name + ", the parent of the delta"
+	parent := "checkpoint " + d.Parent.Name + ", the base of the stored difference"
 	requirements := []requirement{
 		{ofParent(views.ConditionVerified), fleetstatus.ReasonNotVerified, parent},
 		{ofParent(views.ConditionAcknowledged), checkpoint.ReasonReceiptMissing, parent},

@@ -30,7 +30,7 @@ const (
 var hapticFailures = map[checkpoint.Reason]string{
 	fleetstatus.ReasonConfigInvalid:           "HAPTIC rejected the newest template, and its leader continues with the previous one",
 	fleetstatus.ReasonLoadGateFailed:          "no new HAPTIC controller can load the template, so pods start only while a running controller leads",
-	fleetstatus.ReasonHAProxyValidationFailed: "HAProxy rejected HAPTIC's newest output, so routes and endpoints are not updated",
+	fleetstatus.ReasonHAProxyValidationFailed: "HAProxy rejected HAPTIC's newest configuration, so routes and endpoints are not updated",
 }
 
 func (t *Template) wasValidatedByHAPTIC() bool {

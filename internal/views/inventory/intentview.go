@@ -178,7 +178,7 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
 		return conditionUnknown(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error(), in.lastChanged())
 	case !in.Intent.Value.HasPlan():
-		return conditionFalse(fleetstatus.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
+		return conditionFalse(fleetstatus.ReasonNoIntent, "no configuration was ever recorded as intent", in.lastChanged())
 	}
 
 	// A checkpoint with an unreadable plan has no plan ID. It cannot match the intent, but may still be the intended one.

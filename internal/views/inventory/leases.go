@@ -233,17 +233,17 @@ func (in *leadership) rehearsed(since time.Time) (_ fleetstatus.Verdict, isBindi
 	intent := &in.Intent.Value
 	switch {
 	case r == nil:
-		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false
+		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "no leader has recorded a dry run of recovery", since), false
 	case in.leaderless():
-		const message = "no controller leads, so the last rehearsal may be out of date"
+		const message = "no controller leads, so the last dry run of recovery may be out of date"
 		return conditionUnknown(fleetstatus.ReasonNoLeader, message, timeutil.Latest(since, in.Leases.Expired)), false
 	case in.freshReport() == nil:
 		return in.unreported(), true
 	case r.Answer == fencing.RehearsalTrue && r.Checksum != intent.Checksum:
-		const message = "the leader has not rehearsed a recovery of the intended output yet"
+		const message = "the leader has not finished a dry run of recovery for the intended configuration yet"
 		return conditionUnknown(fleetstatus.ReasonNotRehearsed, message, since), false
 	case r.Answer == fencing.RehearsalTrue && r.Epoch < max(intent.Epoch, in.Leases.Election.Epoch):
-		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "the current leader has not rehearsed a recovery yet", since), false
+		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "the current leader has not finished a dry run of recovery yet", since), false
 	}
 	return fleetstatus.RehearsalVerdict(r), true
 }

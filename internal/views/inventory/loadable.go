@@ -50,7 +50,7 @@ type loadInput struct {
 	setIDFromLeader bool
 }
 
-const resolutionHint = "; this resolves once the running release has replaced all promoted checkpoints, normally after two different outputs"
+const resolutionHint = "; this resolves once the running release has replaced all promoted checkpoints, normally after two different configurations"
 
 // alsoFitsEarlyForm reports whether a checkpoint in the form SevenLists has the same set ID in SevenListsEarly, which is
 // the case without secret files. setIDs then lists that ID only as SevenLists.
@@ -106,7 +106,7 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 		return fleetstatus.True(fleetstatus.ReasonAsExpected, format, runningForm.Releases()).At(since)
 	}
 
-	message := "the current HAPTIC leader has not written an output yet, so its release is unknown"
+	message := "the current HAPTIC leader has not written a configuration yet, so its release is unknown"
 	if slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.state == checkpoint.Unknown }) {
 		message = "a promoted checkpoint could not be verified, and HAPTIC rejects all checkpoints if it rejects one"
 	}

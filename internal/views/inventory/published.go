@@ -110,9 +110,9 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	case output == nil && presence != checkpoint.Missing:
 		return unreadable(presence, "HAProxyCfg/"+name).At(t.Created)
 	case output == nil && neverPublished:
-		return conditionUnknown(checkpoint.ReasonObjectMissing, "the template has no ordinary HAProxyCfg", t.Created)
+		return conditionUnknown(checkpoint.ReasonObjectMissing, "the template has no current HAProxyCfg", t.Created)
 	case output == nil:
-		return conditionFalse(checkpoint.ReasonObjectMissing, "the template no longer has an ordinary HAProxyCfg", t.Created)
+		return conditionFalse(checkpoint.ReasonObjectMissing, "the template no longer has a current HAProxyCfg", t.Created)
 	case output.set == nil && neverPublished:
 		message := fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is not committed yet", name)
 		return conditionUnknown(checkpoint.ReasonUncommitted, message, t.Created)
@@ -142,7 +142,7 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 		Format: views.SetFormat(checkpoint.FormatOf(output.set.SetID).String()),
 		Files:  int32(len(output.set.Lists)),
 	}
-	const message = "all files of the ordinary HAProxyCfg match its committed references"
+	const message = "all files of the current HAProxyCfg match its committed references"
 	p.verified = new(conditionTrue(checkpoint.ReasonVerified, message, children.modified))
 	return *p.verified
 }

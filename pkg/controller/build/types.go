@@ -20,11 +20,11 @@ import (
 
 // Reasons of the Validated condition, in addition to those of package render.
 const (
-	// ReasonCheckFailed means that Validated is False, because `haproxy -c` rejected the output or
-	// the output has an unsafe directive.
+	// ReasonCheckFailed means that Validated is False, because `haproxy -c` rejected the configuration, or
+	// because it has an unsafe directive.
 	ReasonCheckFailed = "CheckFailed"
-	// ReasonCheckUnfinished means that Validated is False, because a change gets no verdict, for example because
-	// `haproxy -c` times out. The change is retried.
+	// ReasonCheckUnfinished means that Validated is False, because the check of a change has no result, for example
+	// because `haproxy -c` times out. The change is retried.
 	ReasonCheckUnfinished = "CheckUnfinished"
 )
 

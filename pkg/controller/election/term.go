@@ -128,7 +128,7 @@ func (t *Term) SetCanary(ctx context.Context, canary *fencing.CanaryRecord) erro
 // DropDelta removes the reference to an output's delta from the intent. That output must have a promoted checkpoint.
 func (t *Term) DropDelta(ctx context.Context, output checkpoint.OutputID) error {
 	if err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.DropDelta(i, output) }); err != nil {
-		return fmt.Errorf("removing the delta from the intent: %w", err)
+		return fmt.Errorf("removing the stored difference from the intent: %w", err)
 	}
 	return nil
 }

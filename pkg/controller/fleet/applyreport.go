@@ -57,7 +57,7 @@ func (e *rejectedError) Error() string {
 // errInvariantViolated means that the pod loaded the output but reports an invariant violation,
 // such as a worker that does not match its files. This does not count as a receipt, and applying
 // the same output again does not fix it.
-var errInvariantViolated = errors.New("the pod loaded the output but violates invariant")
+var errInvariantViolated = errors.New("the pod loaded the configuration but violates invariant")
 
 // parseResponse converts the agent's response to an apply into a result or an error.
 func (o *Prepared) parseResponse(pod Pod, response *api.Result) (applyResult, error) {

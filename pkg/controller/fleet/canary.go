@@ -350,7 +350,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 		return notStarted(err)
 	}
 	if f.isOvertaken(run, w, state) {
-		return notStarted(errors.New("a pod has loaded the intended output in the meantime"))
+		return notStarted(errors.New("a pod has loaded the intended configuration in the meantime"))
 	}
 
 	o := run.Output

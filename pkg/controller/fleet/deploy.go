@@ -50,7 +50,7 @@ const (
 var errDrained = errors.New("the term has been drained")
 
 // errWithdrawn means that an apply was not sent because its output is being reverted.
-var errWithdrawn = errors.New("the output has been withdrawn")
+var errWithdrawn = errors.New("the configuration has been withdrawn")
 
 // announcement tracks the delivery of the term's epoch to one pod.
 type announcement struct {
@@ -564,8 +564,8 @@ func (f *Fleet) logReport(ctx context.Context, r ApplyReport) {
 	case r.Scheduled:
 		logger.V(2).Info("Pod scheduled a reload for the output")
 	case r.Rejected:
-		logger.Error(errors.New(r.Entry.LastError), "Pod rejected the output")
+		logger.Error(errors.New(r.Entry.LastError), "Pod rejected the configuration")
 	default:
-		logger.Info("Could not apply the output to the pod, will retry", "err", r.Entry.LastError, "failures", r.Failures)
+		logger.Info("Could not apply the configuration to the pod, will retry", "err", r.Entry.LastError, "failures", r.Failures)
 	}
 }

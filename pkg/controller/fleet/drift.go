@@ -40,7 +40,7 @@ func (f *Fleet) noteDrift(m *member, state *api.State) {
 		}
 		excess := max(0, len(f.drift)+1-fleetstatus.MaxListed)
 		f.drift = append(f.drift[excess:], finding)
-		const format = "At %s, pod %s differed from its output (%s): %s"
+		const format = "At %s, pod %s differed from its configuration (%s): %s"
 		f.deps.Sink.Event(eventDrift, fmt.Sprintf(format, foundAt.Format(time.RFC3339), finding.Pod, finding.Reason, finding.Detail))
 	}
 	if repaired && !foundAt.Before(m.driftFoundAt) {

@@ -286,7 +286,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 		select {
 		case <-f.podSynced:
 		case <-ctx.Done():
-			return fmt.Errorf("waiting for %d pods to load the latest output: %w", waiting, ctx.Err())
+			return fmt.Errorf("waiting for %d pods to load the latest configuration: %w", waiting, ctx.Err())
 		}
 	}
 }

@@ -22,7 +22,7 @@ const busyStateTimeout = time.Second
 const TimeToBecomeBusy = time.Minute
 
 // errNoBusyPod means that it is too early to tell whether the fleet has traffic. The caller should try again later.
-var errNoBusyPod = errors.New("no proxy pod is busy, or has been Ready for a minute")
+var errNoBusyPod = errors.New("no proxy pod has enough traffic, or has been Ready for a minute")
 
 // PreferBusyPod returns the pod for a canary that should observe traffic. best is the result of ChooseCanaryPod, and
 // earlier is the template's failed trial, or zero. observes is false if the pod is not expected to have enough traffic.

@@ -17,7 +17,7 @@ import (
 )
 
 // errTooLarge means that the output exceeds the limits of the agent API.
-var errTooLarge = errors.New("the output is too large for an agent")
+var errTooLarge = errors.New("the configuration is too large for an agent")
 
 // Prepared is an output that has been encoded and validated for sending to agents. All pods share
 // its bytes, which must not be modified.

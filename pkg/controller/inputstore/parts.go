@@ -53,7 +53,7 @@ func encodeParts(state State, previous *parts) *parts {
 		p.refs.Proven.PlanID = state.Proven.PlanID
 	}
 	if state.Delta != nil {
-		p.deltaReference = p.add(newPart("the delta", state.Delta))
+		p.deltaReference = p.add(newPart("the difference from the last checkpoint", state.Delta))
 	}
 	return p
 }
@@ -80,7 +80,7 @@ func (p *parts) addInputs(in InputContent, held []queue.Held, known *encoding) f
 		}
 
 		if keys := piece.heldWithoutContent; len(keys) > 0 {
-			p.addProblem("cannot store the proven revision of %d objects with a held change, such as %s: "+
+			p.addProblem("cannot store the last known good version of %d objects with a held change, such as %s: "+
 				"their namespace does not fit into %d KiB", len(keys), keys[0], maxPieceBytes>>10)
 		}
 	}

@@ -49,7 +49,7 @@ func (s *Store) Run(ctx context.Context) {
 	}
 
 	key := step{content: "signing key"}
-	inputs := step{content: "proven inputs"}
+	inputs := step{content: "last known good versions"}
 	if s.signedWith != nil {
 		key.due = time.Now().Add(verifyInterval) // Load has just read the key
 	}

@@ -78,7 +78,7 @@ func (k *deltaKeeper) prepare(ctx context.Context, output *fleet.Prepared, mode 
 
 	content, err := delta.Encode(parent.Output, output.Output)
 	if err != nil {
-		klog.FromContext(ctx).Info("Deploying without a delta, so a recovery needs the checkpoint", "plan", id.PlanID, "err", err)
+		klog.FromContext(ctx).Info("Deploying without a stored difference, so a recovery needs the checkpoint", "plan", id.PlanID, "err", err)
 		return
 	}
 
@@ -127,7 +127,7 @@ func (k *deltaKeeper) dropIfDue(ctx context.Context) {
 // k.output must have a promoted checkpoint.
 func (k *deltaKeeper) drop(ctx context.Context) bool {
 	if err := k.term.DropDelta(ctx, k.output); err != nil {
-		klog.FromContext(ctx).Info("Could not drop the delta", "err", err)
+		klog.FromContext(ctx).Info("Could not drop the stored difference", "err", err)
 		return false
 	}
 	k.set(k.output, k.output, nil)
@@ -145,6 +145,6 @@ func (k *deltaKeeper) dropAndDelete(ctx context.Context) {
 		return
 	}
 	if err := k.store.DeleteDelta(ctx, reference); err != nil {
-		klog.FromContext(ctx).Info("Could not delete the delta", "err", err)
+		klog.FromContext(ctx).Info("Could not delete the stored difference", "err", err)
 	}
 }

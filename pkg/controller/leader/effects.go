@@ -181,7 +181,7 @@ func (l *loop) record(life lifetimes, e queue.Record) queue.Recorded {
 		return queue.Recorded{}
 	}
 	if life.untilDrain.Err() == nil {
-		klog.FromContext(life.untilLost).Error(err, "Could not record the intent, so the output is not deployed")
+		klog.FromContext(life.untilLost).Error(err, "Could not record the intent, so the configuration is not deployed")
 	}
 
 	l.retryLater()
@@ -225,7 +225,7 @@ func (l *loop) recoverWhileSearching() {
 	case report.Searching != nil:
 		l.recovery.Activate(report.Searching.Reason, report.Searching.Message)
 	case report.Upgrading && report.Blocked == nil:
-		l.recovery.Activate(string(fleetstatus.ReasonProgressing), "the Ingress library of release "+l.release+" is being tested")
+		l.recovery.Activate(string(fleetstatus.ReasonProgressing), "the built-in template of release "+l.release+" is being tested")
 	}
 }
 

@@ -134,7 +134,7 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 	w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 	w.fleet.Deploy(output)
 	w.current = output
-	klog.FromContext(ctx).Info("Recorded and deployed an output",
+	klog.FromContext(ctx).Info("Recorded and deployed a configuration",
 		"plan", output.PlanID(), "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
 }
 

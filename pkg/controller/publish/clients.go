@@ -98,7 +98,7 @@ func (c *Clients) GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxy
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read output %s: %w", name, err)
+		return nil, fmt.Errorf("read HAProxyCfg %s: %w", name, err)
 	}
 	return cfg, nil
 }

@@ -27,12 +27,12 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			[]string{"what", "outcome"}),
 		Collected: prometheus.NewCounterVec(prometheus.CounterOpts(opts("collected_objects_total",
 			"Number of objects that were deleted because nothing references them, by kind.")), []string{"kind"}),
-		LargestObject:   gauge("largest_object_bytes", "Stored size in bytes of the largest object of the most recently measured output."),
-		ObjectLimit:     gauge("object_limit_bytes", "Maximum stored size in bytes of an object. An output with a larger object is rejected before it is deployed."),
-		Pointers:        gauge("checkpoint_pointers", "Number of checkpoints that are listed in status.retainedConfigs of the template's ordinary HAProxyCfg."),
+		LargestObject:   gauge("largest_object_bytes", "Stored size in bytes of the largest object of the most recently measured configuration."),
+		ObjectLimit:     gauge("object_limit_bytes", "Maximum stored size in bytes of an object. A configuration with a larger object is rejected before it is deployed."),
+		Pointers:        gauge("checkpoint_pointers", "Number of checkpoints that are listed in status.retainedConfigs of the template's current HAProxyCfg."),
 		HiddenPods:      gauge("pods_without_entry", "Number of pods that are omitted from status.deployedToPods because of the object size limit."),
 		DroppedPointers: counter("checkpoint_pointers_dropped_total", "Number of checkpoints that were dropped from the full pointer list although a pod still reported them."),
-		DroppedReceipts: counter("receipts_dropped_total", "Number of acknowledged but superseded outputs for which no checkpoint was stored, because the publication queue was full."),
+		DroppedReceipts: counter("receipts_dropped_total", "Number of acknowledged but superseded configurations for which no checkpoint was stored, because too many were waiting."),
 		Damaged:         counter("checkpoints_damaged_total", "Number of times that the leader found a promoted checkpoint modified or deleted by another client."),
 	}
 	m.ObjectLimit.Set(maxObjectBytes)

@@ -19,10 +19,10 @@ import (
 // checkUsable returns an error if cfg is being deleted or the template is not its controller.
 func (p *Publisher) checkUsable(cfg *v1alpha1.HAProxyCfg) error {
 	if cfg.DeletionTimestamp != nil {
-		return fmt.Errorf("output %s: %w", cfg.Name, errTerminating)
+		return fmt.Errorf("HAProxyCfg %s: %w", cfg.Name, errTerminating)
 	}
 	if !isControlledBy(cfg, templateOwner(p.settings.Template)) {
-		return fmt.Errorf("output %s: %w", cfg.Name, errForeignOwner)
+		return fmt.Errorf("HAProxyCfg %s: %w", cfg.Name, errForeignOwner)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (p *Publisher) updateStatus(
 
 	updated, err := p.clients.outputs.updateStatus(ctx, changed)
 	if err != nil {
-		return nil, false, wrapWriteError(err, "write the status of output %s", current.Name)
+		return nil, false, wrapWriteError(err, "write the status of HAProxyCfg %s", current.Name)
 	}
 	return updated.haproxyCfg(), true, nil
 }
@@ -150,7 +150,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err := p.deleteChildren(ctx, listed, func(c *storedObject) bool {
 		return !referenced.Has(c.key()) && isControlledBy(c, self)
 	}); err != nil {
-		return changed, fmt.Errorf("delete files of earlier outputs: %w", err)
+		return changed, fmt.Errorf("delete files of earlier configurations: %w", err)
 	}
 	return changed, nil
 }

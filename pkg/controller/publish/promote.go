@@ -218,7 +218,7 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 
 	c, err := p.clients.outputs.updateStatus(ctx, changed)
 	if err != nil {
-		return wrapWriteError(err, "write the pointers of output %s", ordinary.Name)
+		return wrapWriteError(err, "write the pointers of HAProxyCfg %s", ordinary.Name)
 	}
 
 	// An outdated CRD prunes replacedAt and change. Recovery needs neither, so the comparison ignores them.

@@ -294,7 +294,7 @@ var (
 	// errNotVerified means that a checkpoint failed verification when it was read back.
 	errNotVerified = errors.New("checkpoint failed verification when read back")
 
-	errNoOrdinary = errors.New("the ordinary output does not exist yet")
+	errNoOrdinary = errors.New("the current HAProxyCfg does not exist yet")
 )
 
 // isPermanentRejection reports whether retrying the request cannot succeed. etcd's size errors

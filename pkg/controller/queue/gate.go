@@ -24,8 +24,8 @@ import (
 // runGate asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
 // with which the operator can accept that loss in the override annotation; see policy.go.
 
-// ReasonWouldRemoveRoutes means that Validated is False, because the output would lose routes, backends or TLS
-// names that no valid edit or deletion removes. The message says what would be lost.
+// ReasonWouldRemoveRoutes means that Validated is False, because the configuration would lose routes, backends or
+// TLS names that no valid edit or deletion removes. The message says what would be lost.
 const ReasonWouldRemoveRoutes = "WouldRemoveRoutes"
 
 // refusal is a loss that the gate does not allow.
@@ -123,7 +123,7 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 		return nil
 	}
 
-	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0],
+	message := fmt.Sprintf("omitting the invalid objects would remove %s; %s is invalid: %s", loss, keys[0],
 		ev.omitted[keys[0]].failure.Message)
 	return []refusal{{subject: loss.Digest(), message: message}}
 }
@@ -210,7 +210,7 @@ func (m *Machine) refuseLostCRDs(ev *evaluation) []refusal {
 
 // refuseForTemplate returns the refusal of a new template that fails on objects.
 func refuseForTemplate(keys []Key) refusal {
-	return refusal{subject: fmt.Sprint(keys), message: "the template would leave out " + listKeys(keys)}
+	return refusal{subject: fmt.Sprint(keys), message: "the template would omit " + listKeys(keys)}
 }
 
 // offerOverride handles a new template whose failure names objects. It adds the value of the override annotation with which

@@ -59,7 +59,7 @@ func TestGate_EachRefusalNeedsItsOwnOverride(t *testing.T) {
 	h := newHarness(t, "a/route:x", "b/route:y", "c/route:z")
 	h.settle()
 	h.template = "v2 rejects=x drops=y misspelled harmful"
-	for _, want := range []string{"would leave out", "maxRemovedPercent", "default certificate", "canary"} {
+	for _, want := range []string{"would omit", "maxRemovedPercent", "default certificate", "canary"} {
 		h.wait(time.Minute)
 		failure := h.machine.Report().TemplateFailure
 		if failure == nil || !strings.Contains(failure.Message, want) {

@@ -13,8 +13,8 @@ import (
 // become proven only with a pod's receipt. Until then their version, which is the inputs with their output, waits in
 // m.unproven, oldest first.
 
-// ReasonLoadFailed means that a change is held, or that Validated is False, because the output passed
-// `haproxy -c` but the proxy pods could not load it.
+// ReasonLoadFailed means that a change is held, or that Validated is False, because the configuration
+// passed `haproxy -c` but the proxy pods could not load it.
 const ReasonLoadFailed = "LoadFailed"
 
 // maxUnproven and maxUnprovenBytes bound the versions that wait for a receipt. A receipt for a dropped one proves nothing.

@@ -54,7 +54,7 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 	case st.TemplateUID != "" && st.TemplateUID != templateUID:
 		refusal := o.foreignRefusal(templateUID, st.TemplateUID)
 		if st.TemplateName != "" { // The agent responded, so its template has the same name as this one.
-			refusal.Remedy = "Fix rendering. The template was recreated, and it takes over the pod with its first output"
+			refusal.Remedy = "Fix rendering. The template was recreated, and it takes over the pod with its first configuration"
 		}
 		return refusal
 	case !st.Verified:

@@ -69,7 +69,7 @@ func (r *Recovery) chooseOrRebuild(
 	isUnlisted := refusal != nil && refusal.Cause == selection.CauseIntentOutranCheckpoint
 	if isUnlisted && intent.readErr != nil {
 		return nil, readFailure(ctx, selection.Refusal{Cause: selection.CauseStoreUnreadable, Checksum: intent.Checksum,
-			Message: "cannot read the delta or the signing key"}, intent.readErr)
+			Message: "cannot read the stored difference or the signing key"}, intent.readErr)
 	}
 	if !isUnlisted || intent.Origin.Delta == "" {
 		return choice, refusal
@@ -83,7 +83,7 @@ func (r *Recovery) chooseOrRebuild(
 	// A rehearsal runs beside deployments, which delete the deltas and parents of earlier intents. That is no damage.
 	if current, err := r.readIntent(ctx, ""); err == nil && current.Origin != intent.Origin {
 		refusal = &selection.Refusal{Cause: selection.CauseSnapshotChanged,
-			Message: "the intent changed while its delta was being read", Remedy: "Recovery is retried automatically"}
+			Message: "the intent changed while its stored difference was being read", Remedy: "Recovery is retried automatically"}
 	}
 
 	refusal.Checksum = intent.Checksum
@@ -98,7 +98,7 @@ func (r *Recovery) rebuild(ctx context.Context, intent intentWithDelta, cache Ca
 			Cause:        selection.CauseDeltaDamaged,
 			Unrestorable: true,
 			Remedy:       "Fix rendering, or roll back to a checkpoint",
-			Message: fmt.Sprintf("the intended output has no checkpoint, and its delta in Secret/%s is unusable: %v",
+			Message: fmt.Sprintf("the intended configuration has no checkpoint, and its stored difference in Secret/%s is unusable: %v",
 				convert.InputSecretName(r.config.Template.UID, origin.Delta), err),
 		}
 	}
@@ -113,7 +113,7 @@ func (r *Recovery) rebuild(ctx context.Context, intent intentWithDelta, cache Ca
 
 	parent, refusal := r.chooseStored(ctx, fencing.Intent{PlanID: origin.Parent.PlanID, Checksum: origin.Parent.Checksum}, 0, cache)
 	if refusal != nil {
-		refusal.Message = "the parent of the intended output's delta: " + refusal.Message
+		refusal.Message = "the base of the stored difference: " + refusal.Message
 		return nil, refusal
 	}
 
@@ -134,7 +134,7 @@ func (d *decision) checkRebuiltLoads(observed []observation) *selection.Refusal 
 
 	for _, o := range observed {
 		if refusal := d.CheckNotRejected(o.pod, o.state); refusal != nil {
-			refusal.Remedy = "No pod has loaded the intended output. Fix rendering, or roll back to a checkpoint"
+			refusal.Remedy = "No pod has loaded the intended configuration. Fix rendering, or roll back to a checkpoint"
 			return refusal
 		}
 	}

@@ -27,7 +27,7 @@ const (
 	ignoredNeverStarted = "HAProxy never started"
 	ignoredStopped      = "terminating, and HAProxy has stopped"
 	ignoredUnreachable  = "unreachable and not Ready"
-	ignoredCanary       = "runs the output of a canary"
+	ignoredCanary       = "runs the configuration of a canary"
 	ignoredBehind       = "behind the intent"
 )
 

@@ -161,7 +161,7 @@ func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 			differs := "True HAProxyDiffers " + one.Checksum() + " [b]"
 			env.wantRehearsals(t, "with two versions", differs)
 			env.with(func() {
-				want := "1 of 3 pods run a different HAProxy version than the controller, which validates outputs with 3.2.4: b runs 3.0.11"
+				want := "1 of 3 pods run a different HAProxy version than the controller, which validates configurations with 3.2.4: b runs 3.0.11"
 				if got := env.rehearsals[0].Message; !strings.HasPrefix(got, want) {
 					t.Errorf("message %q, want %q", got, want)
 				}

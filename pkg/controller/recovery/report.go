@@ -119,7 +119,7 @@ func (r *Recovery) syncActiveRecovery(ctx context.Context) bool {
 func (r *Recovery) finishRecovery(ctx context.Context) time.Duration {
 	r.metrics.Active.Set(0)
 	if r.active != nil {
-		klog.FromContext(ctx).Info("Recovery ended because all pods run a newly rendered output")
+		klog.FromContext(ctx).Info("Recovery ended because all pods run a newly rendered configuration")
 		r.active = nil
 		r.activeDirty = true
 	}

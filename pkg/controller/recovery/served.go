@@ -112,7 +112,7 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 	if stored.Intended == nil && intent.Origin.Delta != "" {
 		choice, refusal := r.rebuild(ctx, r.authenticate(ctx, intent), nil)
 		if refusal != nil {
-			klog.FromContext(ctx).Info("Ignoring the intent's delta", "err", refusal)
+			klog.FromContext(ctx).Info("Ignoring the stored difference", "err", refusal)
 			return stored, nil
 		}
 		stored.rebuilt = choice.Output

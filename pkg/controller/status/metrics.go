@@ -39,20 +39,20 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 	return &Metrics{
 		Renders:     counter("renders_total", "Number of batches that the leader has tried, by outcome: accepted or failed."),
-		Deployments: counter("deployments_total", "Number of attempts to apply an output to a pod, by outcome: served, noop (the pod already ran it), scheduled (the reload was deferred), rejected or failed."),
+		Deployments: counter("deployments_total", "Number of attempts to apply a configuration to a pod, by outcome: served, noop (the pod already ran it), scheduled (the reload was deferred), rejected or failed."),
 		RenderSeconds: in.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "holdfast", Subsystem: "controller", Name: "render_duration_seconds",
 			Help:    "Duration of a render, including haproxy -c.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
-		Canaries:         counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result, or refused traffic in a first trial) or not_started. The last two are retried."),
+		Canaries:         counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result, or refused traffic in a first run) or not_started. The last two are retried."),
 		InputsNotStored:  gauge("inputs_not_stored", "1 while a part of the inputs is not stored for the next leader, otherwise 0."),
-		CapacityUsed:     gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from about 0.95. Only the leader reports it."),
+		CapacityUsed:     gauge("capacity_used_ratio", "Stored size of the deployed configuration's checkpoint as a fraction of the size limit. New routes are refused from about 0.95. Only the leader reports it."),
 		OmittedEndpoints: gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),
-		Blocked:          gauge("render_blocked", "1 while the leader can render neither the newest nor the proven inputs, or has an unusable pin, otherwise 0."),
+		Blocked:          gauge("render_blocked", "1 while the leader can render neither the newest nor the last known good inputs, or has an unusable pin, otherwise 0."),
 		Pinned:           gauge("pinned", "1 while the template has a pin, even an unusable one, otherwise 0. The leader reports it, or else the recovery controller."),
 		Pods:             gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
-		Failing:          gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
+		Failing:          gauge("failing_pods", "Number of proxy pods that rejected the newest configuration or failed three consecutive applies. Only the leader reports it."),
 		Held:             gauges("held_changes", "resource", "Number of held changes, by the name of the watched resource, template or httpResource."),
 		Problems:         gauges("ingress_problems", "reason", "Number of problems of served objects, such as a missing Service or a host conflict, by reason."),
 	}

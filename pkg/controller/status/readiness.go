@@ -35,7 +35,7 @@ func (r readiness) conditions() []metav1.Condition {
 	ready := r.ready()
 	if ready.IsTrue() && r.libraryMayChange {
 		// An upgrade need not change the generation, so tools would take this leader's verdict for that of its successor.
-		ready = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the controllers are being replaced, and the new ones may have another Ingress library")
+		ready = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the controllers are being replaced, and the new ones may have another built-in template")
 	}
 
 	conditions := []metav1.Condition{r.condition(v1alpha1.ConditionReady, ready)}

@@ -31,7 +31,7 @@ import (
 // These messages are constant, so that frequent outputs do not cause status writes.
 const (
 	messageAccepted = "The configuration rendered and passed haproxy -c."
-	messageRetained = "The last acknowledged output is stored and verified."
+	messageRetained = "The last acknowledged configuration is stored and verified."
 )
 
 // Reasons of events. Their comments appear in docs/reference/conditions.md, like those of all reasons.
@@ -48,13 +48,13 @@ const (
 	// EventRepaired means that the leader has published a damaged checkpoint again. It is also
 	// emitted on the RetainedCheckpoint.
 	EventRepaired = "CheckpointRepaired"
-	// EventPodFailed means that a proxy pod rejected an output, or that three attempts in a row to
-	// apply one failed. Failed attempts do not count for a pod that is terminating, or that is
-	// starting and less than two minutes old.
+	// EventPodFailed means that a proxy pod rejected a configuration, or that three attempts in a row to
+	// apply one failed. Failed attempts do not count for a pod that is terminating, or that is starting
+	// and less than two minutes old.
 	EventPodFailed = "DeploymentFailed"
 
-	// EventChangesHeld means that the output uses an earlier revision of the inputs in the message. It is
-	// also emitted on the DeploymentIntent.
+	// EventChangesHeld means that the configuration uses an earlier revision of the inputs in the message.
+	// It is also emitted on the DeploymentIntent.
 	EventChangesHeld = "ChangesHeld"
 	// EventCanaryPassed means that a new template revision passed its canary. The message says how many requests were observed.
 	EventCanaryPassed = "CanaryPassed"
@@ -80,12 +80,12 @@ const (
 	// The message has the cause.
 	ReasonNotRetained = "CheckpointNotStored"
 
-	// ReasonInputsNotStored means that InputsStored is False, because a Secret with
-	// proven inputs cannot be written, or because a new leader found one missing or damaged.
+	// ReasonInputsNotStored means that InputsStored is False, because a Secret with last known good inputs
+	// cannot be written, or because a new leader found one missing or damaged.
 	ReasonInputsNotStored = "InputsNotStored"
 
-	// ReasonAboveHighWaterMark means that CapacityAvailable is False, because the output is so close
-	// to its size limit that new routes may be refused.
+	// ReasonAboveHighWaterMark means that CapacityAvailable is False, because the configuration is so
+	// close to its size limit that new routes may be refused.
 	ReasonAboveHighWaterMark = "AboveHighWaterMark"
 )
 
@@ -312,9 +312,9 @@ func (r *Reporter) validatedCondition(ctx context.Context, s State, failure *bui
 		logger := klog.LoggerWithValues(klog.FromContext(ctx), "reason", failure.Reason)
 		switch {
 		case s.Blocked != nil:
-			logger.Error(errors.New(message), "Rendered no valid output, so the proxies keep their routes")
+			logger.Error(errors.New(message), "Rendered no valid configuration, so the proxies keep their routes")
 		case s.TemplateFailure != nil:
-			logger.Error(errors.New(message), "The newest template is invalid, so the proven one is used")
+			logger.Error(errors.New(message), "The newest template is invalid, so the last known good one is used")
 		default:
 			logger.Error(errors.New(message), "Some changes are not deployed")
 		}
@@ -326,7 +326,7 @@ func (r *Reporter) validatedCondition(ctx context.Context, s State, failure *bui
 func describeFailure(s State, failure *build.Failure) string {
 	message := s.explain(failure)
 	if blocked := s.Blocked; blocked != nil && s.TemplateHeld {
-		message += ". The proven template also fails: " + textutil.Truncate(blocked.Message, MaxMessageBytes)
+		message += ". The last known good template also fails: " + textutil.Truncate(blocked.Message, MaxMessageBytes)
 	}
 	if override := s.override(); override != "" {
 		message += ". " + overrideAdvice(s, failure) + ": " + v1alpha1.OverrideCommand(s.Template, override)
@@ -339,7 +339,7 @@ func overrideAdvice(s State, failure *build.Failure) string {
 	case s.Upgrading && s.Blocked != nil:
 		return "An override deploys it anyway, at the risk of an outage"
 	case s.isLockout(failure) && !s.Upgrading && s.Deployed == nil: // for example, the fleet was resumed after a rollback
-		return "The trial included all waiting changes of Ingresses. Fix the template, or if an Ingress is the cause, override the canary"
+		return "The canary included all waiting changes of Ingresses. Fix the template, or if an Ingress is the cause, override the canary"
 	case s.isLockout(failure):
 		return "If you intend this, set spec.rollout.ignoreTraffic, or override the canary"
 	case failure.Reason == queue.ReasonCanaryFailed:
@@ -377,7 +377,7 @@ func describeEarlierRevisions(held []fleetstatus.HeldChange) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "Using the proven revision of: " + strings.Join(names, "; ") + "."
+	return "Using the last known good version of: " + strings.Join(names, "; ") + "."
 }
 
 // heldCondition lists the held changes of objects and HTTP resources. Each one gets an event per revision.
@@ -434,9 +434,9 @@ func consequenceOf(held queue.Held, output *build.BuiltOutput) string {
 	case output != nil && slices.ContainsFunc(output.Routes.Problems, closesRoutes):
 		return "is held, and its requests get 403: "
 	case affectsAccess && role != model.RoleRoutes:
-		return "is held, and its proven revision stays in use, except that routes are closed if the edit could restrict their access: "
+		return "is held, and its last known good version stays in use, except that routes are closed if the edit could restrict their access: "
 	}
-	return "is held, and its proven revision stays in use: "
+	return "is held, and its last known good version stays in use: "
 }
 
 // reportHeld emits the ChangeHeld event. Tenants read the events of their objects, so an error that names an object of

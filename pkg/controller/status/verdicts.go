@@ -64,9 +64,9 @@ func (s *State) isTestingLibrary() bool { return s.Upgrading && s.Blocked == nil
 // libraryName names the leader's Ingress library in messages.
 func (s *State) libraryName() string {
 	if !s.usesLibrary() {
-		return "the leader's Ingress library"
+		return "the leader's built-in template"
 	}
-	return "the Ingress library of release " + s.Library.Release
+	return "the built-in template of release " + s.Library.Release
 }
 
 // describeUpgrade says how far the test of a new Ingress library has come.
@@ -74,7 +74,7 @@ func (s *State) describeUpgrade() string {
 	if s.RunningCanary != nil {
 		return "changes wait while " + s.libraryName() + " is tested on pod " + s.RunningCanary.PodName
 	}
-	return "changes wait until " + s.libraryName() + " has passed its canary, which needs a proxy pod that is busy or has been Ready for a minute"
+	return "changes wait until " + s.libraryName() + " has passed its canary, which needs a proxy pod that has enough traffic or has been Ready for a minute"
 }
 
 // explain returns the message of a failure. It names the release if an upgrade has failed.
@@ -114,7 +114,7 @@ func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
 	case late:
 		return fleetstatus.False(fleetstatus.ReasonChangeWaiting, "a change has waited for more than %s", fleetstatus.Deadline)
 	case s.Deployed == nil:
-		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the new leader has not deployed an output yet")
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the new leader has not deployed a configuration yet")
 	}
 	return fleetstatus.True(fleetstatus.ReasonAsExpected, "the leader deploys changes")
 }

@@ -24,7 +24,7 @@ var columns = []metav1.TableColumnDefinition{
 	{Name: "Summary", Type: "string", Description: "Description of the change."},
 	{Name: "Cause", Type: "string", Description: "First object that the controller reported, and the field manager that last wrote it."},
 	{Name: "Reason", Type: "string", Priority: wide, Description: "Machine-readable code for the change."},
-	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the output."},
+	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the configuration."},
 	{Name: "Outcome", Type: "string", Priority: wide, Description: "How far the deployment had got when it was recorded."},
 }
 

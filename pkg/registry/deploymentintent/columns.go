@@ -25,7 +25,7 @@ var columns = []metav1.TableColumnDefinition{
 	{Name: "Age", Type: "string", Description: "Time since the template was created."},
 	{Name: "Routes", Type: "string", Priority: wide, Description: "Number of routes."},
 	{Name: "Backends", Type: "string", Priority: wide, Description: "Number of backends that have endpoints, and of all backends."},
-	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the intended output."},
+	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the intended configuration."},
 	{Name: "Checkpoint", Type: "string", Priority: wide, Description: "Name of the checkpoint that matches the intent."},
 	{Name: "Leader", Type: "string", Priority: wide, Description: "Identity of the leading controller."},
 	{Name: "Canary", Type: "string", Priority: wide, Description: "Running or Rejected, if the newest template revision has not passed its canary."},

@@ -115,7 +115,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
-        summary: A controller leads in edge, but the API server has no verdict on its work
+        summary: A controller leads in edge, but the API server reports no conditions for its fleet
         description: 'An outage of this fleet might cause no other alert. Check the API server, and run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnotmonitored
   - {eval_time: 30m, alertname: HAProxyNotRendering, exp_alerts: []}
@@ -135,7 +135,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
-        summary: A controller leads in edge, but the API server has no verdict on its work
+        summary: A controller leads in edge, but the API server reports no conditions for its fleet
         description: 'An outage of this fleet might cause no other alert. Check the API server, and run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnotmonitored
 - name: most backends are empty, exactly half are, or there are none
@@ -220,7 +220,7 @@ tests:
     - exp_labels: {severity: warning, namespace: edge}
       exp_annotations:
         summary: Replacement proxies in edge start from a retained checkpoint
-        description: Rendering has failed, and no new output has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
+        description: Rendering has failed, and no new configuration has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationactive
   - {eval_time: 20m, alertname: HAProxyControllerWithoutLeader, exp_alerts: []}
   - {eval_time: 20m, alertname: HAProxyControllerGone, exp_alerts: []}
@@ -300,7 +300,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: edge, resource: template}
       exp_annotations:
-        summary: The proxies in edge use the proven template
+        summary: The proxies in edge use the last known good template
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxytemplateheld
 - name: pods reject every output across a leader change
@@ -365,12 +365,12 @@ tests:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
         summary: Replacement proxies in edge might not start if rendering failed now
-        description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n edge'
+        description: 'The dry run of recovery failed or has no result. For the cause and the fix, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
     - exp_labels: {severity: critical, namespace: unknown}
       exp_annotations:
         summary: Replacement proxies in unknown might not start if rendering failed now
-        description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n unknown'
+        description: 'The dry run of recovery failed or has no result. For the cause and the fix, run: kubectl retained status -n unknown'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
 - name: an intent without a usable checkpoint
   interval: 1m
@@ -530,7 +530,7 @@ tests:
     - exp_labels: {severity: warning}
       exp_annotations:
         summary: The change log cannot be written
-        description: Changes may go unrecorded. The log of the API server shows the cause, usually a quota or a missing RBAC permission. The fleets and the other views are not affected.
+        description: Changes may go unrecorded. The log of the API server shows the cause, usually a quota or a missing RBAC permission. The fleets and the rest of the aggregated API are not affected.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangelogfailing
 - name: the stored change log fails verification
   interval: 1m
@@ -752,7 +752,7 @@ tests:
     - exp_labels: {severity: warning, template_namespace: edge, template: edge}
       exp_annotations:
         summary: The current configuration of edge/edge has no checkpoint
-        description: 'New proxies can start from its delta, but you cannot pause at it or roll back to it. For the cause, run: kubectl retained status -n edge'
+        description: 'New proxies can start from a stored difference, but you cannot pause at it or roll back to it. For the cause, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycheckpointnotstored
 - name: a fleet is pinned across a change of leader, or only briefly
   interval: 1m
@@ -870,7 +870,7 @@ tests:
     - exp_labels: {severity: warning}
       exp_annotations:
         summary: The serving certificate of the aggregated API expires in 6.5 days
-        description: Renewal is overdue. After the certificate expires, the views are unavailable and namespace deletion stalls. Recovery does not depend on it.
+        description: Renewal is overdue. After the certificate expires, the aggregated API is unavailable and namespace deletion stalls. Recovery does not depend on it.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewcertificateexpires
 - name: an agent's certificate was not renewed
   interval: 1m

@@ -134,7 +134,7 @@ func (s *scenario) recordRecoveryTimings(leader, added *corev1.Pod) {
 	s.t.Helper()
 	created, ready := s.pods.times(added.UID)
 	recordTiming(s.t, "replacement created → Ready", ready.Sub(created))
-	failed := s.awaitLog(leader, "controller", `"Rendered no valid output`)
+	failed := s.awaitLog(leader, "controller", `"Rendered no valid configuration`)
 	agentStarted := s.awaitLog(added, "agent", `"Agent started" phase="bootstrap"`)
 	used := s.awaitLog(leader, "controller", `"Using a checkpoint to start pods"`)
 	recordTiming(s.t, "first render failure → replacement Ready", ready.Sub(failed))

@@ -140,7 +140,7 @@ func TestManyNamespaces_AreCheapAndIndependent(t *testing.T) {
 	measure("RoleBindings", len(inventory.Resources)*fleets)
 
 	out, err := owncluster.Command(t.Context(), "kubectl", "get", "deploymentintents", "-A").CombinedOutput()
-	if text := string(out); err != nil || strings.Count(text, "\nfleet-") != fleets || !strings.Contains(text, "their views are omitted: deleted;") {
+	if text := string(out); err != nil || strings.Count(text, "\nfleet-") != fleets || !strings.Contains(text, "their objects are omitted: deleted;") {
 		t.Errorf("want %d intents and a warning, got error %v:\n%s", fleets, err, out)
 	}
 }

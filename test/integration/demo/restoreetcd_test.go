@@ -113,7 +113,7 @@ func countApplies(t *testing.T, plans map[string]bool) int {
 	t.Helper()
 	count := 0
 	for line := range strings.Lines(kube(t, "-n", fleet, "logs", "deployment/proxy", "--all-pods=true", "-c", "agent")) {
-		_, rest, found := strings.Cut(line, `"Applied output"`)
+		_, rest, found := strings.Cut(line, `"Applied configuration"`)
 		_, rest, _ = strings.Cut(rest, `plan="`)
 		plan, _, _ := strings.Cut(rest, `"`)
 		if found && plans[plan] {

@@ -117,7 +117,7 @@ func rollbackWithoutControllers(s *scenario) (repair func()) {
 	s.killWithoutReplacement(controllers)
 	allowCheckpoints()
 	must(s.t, s.core.Secrets(fleetNamespace).DeleteCollection(s.t.Context(), metav1.DeleteOptions{}, metav1.ListOptions{LabelSelector: v1alpha1.LabelInputsFor}))
-	if out, err := s.plugin("verify"); err == nil || !strings.Contains(out, "delta") {
+	if out, err := s.plugin("verify"); err == nil || !strings.Contains(out, "difference") {
 		s.t.Errorf("verify returned %v, want an error about the delta", err)
 	}
 

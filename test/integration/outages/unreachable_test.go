@@ -183,7 +183,7 @@ func (s *scenario) expectPluginOutput(args []string, want ...string) {
 // checkNoExtraWrites allows only periodic writes, and limits the leader's report to its interval.
 func (s *scenario) checkNoExtraWrites(since time.Time) {
 	s.t.Helper()
-	renewals, err := countRenewals(since, "delete") // the files of earlier outputs are deleted late
+	renewals, err := countRenewals(since, "delete") // the files of earlier configurations are deleted late
 	must(s.t, err)
 
 	elapsed := time.Since(since)

@@ -193,7 +193,7 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	served := contents.Of(reference.output, nil)
 	excess := contents.ExcessRemovals(served, contents.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent())
 	if excess != nil {
-		r.fail("the gate would refuse it: " + excess.Message)
+		r.fail("the removal check would refuse it: " + excess.Message)
 	}
 }
 
@@ -210,9 +210,9 @@ func (r *run) checkDefaultCertificate(before, after *rendering) {
 	id := objectID{secretKind, secret.Namespace, secret.Name}
 	switch {
 	case after.isDeleted(id):
-		r.fail(fmt.Sprintf("the gate would refuse it: the new default certificate, %s, is deleted", secret))
+		r.fail(fmt.Sprintf("the removal check would refuse it: the new default certificate, %s, is deleted", secret))
 	case after.objects[id] == nil:
-		r.report.Skip("whether %s exists and has a usable certificate; otherwise the gate refuses the template, so check spec.ingress.tls.defaultCertificate", secret)
+		r.report.Skip("whether %s exists and has a usable certificate; otherwise the removal check refuses the template, so check spec.ingress.tls.defaultCertificate", secret)
 	}
 }
 

@@ -146,7 +146,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	// blamed on the manifests.
 	before, err := r.render(ctx, current)
 	if err != nil {
-		r.report.Skip("changed routes, access and the gate, because the current inputs cannot be rendered: %v", err)
+		r.report.Skip("changed routes, access and removals, because the current inputs cannot be rendered: %v", err)
 		r.lacksInputs = r.lacksInputs || r.Cluster != nil
 	} else if r.served == nil {
 		r.owners = before.Owners

@@ -24,7 +24,7 @@ func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
 		return err
 	}
 	if r.Cluster != nil && r.noteOtherLibrary(template) {
-		return fmt.Errorf("the fleet has another Ingress library; use the plugin of release %s, or pass the template with -f", display.Printable(template.Status.Library.Release))
+		return fmt.Errorf("the fleet has another built-in template; use the plugin of release %s, or pass the template with -f", display.Printable(template.Status.Library.Release))
 	}
 
 	spec, err := library.Expand(&template.Spec, template.Namespace)
@@ -86,13 +86,13 @@ func (r *run) noteOtherLibrary(installed *v1alpha1.HAProxyTemplateConfig) (diffe
 		return false
 	}
 	if installed.Status.ObservedGeneration != installed.Generation {
-		r.report.assume("The fleet has the Ingress library of this plugin. Its status is outdated, so that was not compared.")
+		r.report.assume("The fleet has the built-in template of this plugin. Its status is outdated, so that was not compared.")
 		return false
 	}
 	if fleet.Digest == library.Digest(expandedSpec(installed)) {
 		return false
 	}
 
-	r.report.Skip("the fleet's own HAProxy rules and defaults, because its Ingress library differs from the plugin's; use the plugin of release %s", fleet.Release)
+	r.report.Skip("the fleet's own HAProxy rules and defaults, because its built-in template differs from the plugin's; use the plugin of release %s", fleet.Release)
 	return true
 }

@@ -44,7 +44,7 @@ func (r *run) noteAbsentKinds() {
 
 		stored := slices.Collect(maps.Keys(routes.OutcomesOf(cmp.Or(r.rendered, r.served))))
 		if slices.ContainsFunc(stored, func(o model.Object) bool { return o.Kind == kind.Name }) {
-			r.report.Skip("the fleet's %s objects, because the CRD %s is missing or does not serve %s; the gate refuses all changes until you restore them or set the override", kind.Name, crd, kind.Version)
+			r.report.Skip("the fleet's %s objects, because the CRD %s is missing or does not serve %s; the removal check refuses all changes until you restore them or set the override", kind.Name, crd, kind.Version)
 			r.lacksInputs = true
 		}
 	}

@@ -57,7 +57,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 	}
 	if r.noteOtherLibrary(current.template) {
 		r.report.FleetUncertain = true
-		r.report.Warn("another Ingress library", "the changes of the fleet's settings may come from the plugin's release")
+		r.report.Warn("another built-in template", "the changes of the fleet's settings may come from the plugin's release")
 	}
 
 	r.noteDefaultCertificate(ctx, pending)
@@ -86,7 +86,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 	mistakes := r.mistakenEdits(pending)
 	var text strings.Builder
 	compare.WriteSection(&text,
-		"Edits with a mistake, which are held or deployed (the changes and the gate's verdict below assume that they are deployed)", mistakes, 0)
+		"Edits with a mistake, which are held or deployed (the changes and the removal check below assume that they are deployed)", mistakes, 0)
 	_, err = io.WriteString(out, r.report.WithReminder(text.String()+r.report.text()))
 	return err
 }
@@ -143,7 +143,7 @@ const defaultCertificatePath = "ssl/_default.pem"
 // noteDefaultCertificate reports that the default certificate may change, unless it is and stays the fallback certificate.
 func (r *run) noteDefaultCertificate(ctx context.Context, pending *rendering) {
 	if secret := optionsOf(pending.template).DefaultCertificate; secret.Name != "" {
-		r.report.Skip("whether the checkpoint's default certificate is from %s; after a pause, the gate refuses another Secret that is missing or unusable", secret)
+		r.report.Skip("whether the checkpoint's default certificate is from %s; after a pause, the removal check refuses another Secret that is missing or unusable", secret)
 	} else if _, exists := redacted(r.served, nil).Versions[defaultCertificatePath]; exists && !r.servesFallback(ctx) {
 		r.report.Skip("the checkpoint's default certificate, which the fallback certificate may replace, because the template has no spec.ingress.tls.defaultCertificate")
 	}
@@ -174,9 +174,9 @@ func (r *run) warnOfGate(pending *rendering) {
 	if excess == nil {
 		return
 	}
-	kind := "the gate will refuse this, and block all changes until you restore the routes or set the override that status then shows"
+	kind := "the removal check will refuse this, and block all changes until you restore the routes or set the override that status then shows"
 	if !r.rolledBack {
-		kind = "many removals, which the gate allows only if edited or deleted objects cause them"
+		kind = "many removals, which the removal check allows only if edited or deleted objects cause them"
 	}
 	r.report.Warn(kind, excess.Message)
 }

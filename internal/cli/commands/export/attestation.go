@@ -230,7 +230,7 @@ func verifyTree(in *source.Input, t *manifests.Tree, keys record.Keys) (*source.
 		c.Verdict.Findings = slices.DeleteFunc(c.Verdict.Findings, func(f checkpoint.Finding) bool { return f.State == checkpoint.Unknown })
 	}
 
-	r.AddNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s",
+	r.AddNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's result was %s",
 		display.FormatTime(a.Time), display.Printable(a.Reason))
 	for _, l := range changes.LogsIn(in, "") {
 		for _, p := range record.Verify(keys, l.Records, nil).Problems {

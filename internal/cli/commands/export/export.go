@@ -254,7 +254,7 @@ func (x *Export) redact(id source.ObjectKey, value map[string]any) error {
 	case id.Kind == v1alpha1.KindCfg && id.Name != x.cfg.Name: // the ordinary output
 		delete(spec, "content")
 		delete(spec, "compressed")
-		x.leaveOut(object+", spec.content", "it belongs to the latest output, not to the checkpoint")
+		x.leaveOut(object+", spec.content", "it belongs to the latest configuration, not to the checkpoint")
 	case id.Kind == v1alpha1.KindGeneralFile && spec["caFile"] == true && !x.Manifest.Secrets:
 		delete(spec, "content")
 		x.leaveOutObject(id, object+", spec.content", "it is a CA bundle and "+source.WithoutSecrets)

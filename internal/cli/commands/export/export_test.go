@@ -106,7 +106,7 @@ func TestExport_OmitsSecretsByDefault(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, what := range []string{"Certificate /etc/haproxy/ssl/shop_example.pem", "GeneralCA /etc/haproxy/general/upstream_ca.pem"} {
-		if !strings.Contains(errOut.String(), "left out   "+what) {
+		if !strings.Contains(errOut.String(), "omitted    "+what) {
 			t.Errorf("summary does not list %s as left out:\n%s", what, errOut.String())
 		}
 	}
@@ -150,7 +150,7 @@ func TestExport_OfParentVerifiesWithoutDelta(t *testing.T) {
 	intent.Record(fencing.IntentUpdate{PlanID: strings.Repeat("a", 16), Checksum: strings.Repeat("b", 16), Origin: origin, Time: clitest.Created.Time})
 	e.Retained = convert.WithIntent(e.Retained, intent)
 	report := clitest.VerifyPath(t, writeExport(t, exportOf(t, e, e.Newest.Name, true), "checkpoint"))
-	if report.Result() != source.ResultVerified || !strings.Contains(fmt.Sprint(report.Notices), "the delta of template") {
+	if report.Result() != source.ResultVerified || !strings.Contains(fmt.Sprint(report.Notices), "the stored difference of template") {
 		t.Errorf("result %d with %v, want a verified export with a note about the delta", report.Result(), report.Notices)
 	}
 }

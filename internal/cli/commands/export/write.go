@@ -176,7 +176,7 @@ func (x *Export) PrintSummary(out, errOut io.Writer, to string) error {
 	var left strings.Builder
 	short := x.report.TerminalText()
 	for _, l := range x.Manifest.LeftOut {
-		display.Wrap(&left, "left out", short(l.What+": "+l.Why))
+		display.Wrap(&left, "omitted", short(l.What+": "+l.Why))
 	}
 
 	if _, err := io.WriteString(errOut, left.String()); err != nil {

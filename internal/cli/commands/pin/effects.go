@@ -156,7 +156,7 @@ func (c *Command) effectsOf(ctx context.Context, f *fleet, target, verifiedTarge
 // noteUncheckedAccess lists the access rules that the comparison cannot see, because it reads only the Ingress library's maps.
 func (e *effects) noteUncheckedAccess(runningPlan, targetPlan *plan.Plan) {
 	if !rows.Maps(targetPlan.Maps).AreOfLibrary() {
-		e.Skip("access, because the checkpoint is not from the Ingress library")
+		e.Skip("access, because the checkpoint is not from the built-in template")
 	} else if !slices.Equal(coreDigests(runningPlan), coreDigests(targetPlan)) {
 		e.Skip("access rules in the global settings and frontends, which differ")
 	}

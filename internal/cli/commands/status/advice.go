@@ -33,7 +33,7 @@ var remedies = map[checkpoint.Reason]string{
 
 	"TemplateInvalid":   "Fix the template.",
 	"RenderFailed":      "Fix the template.",
-	"TooLarge":          "Reduce the size of the output, or split the template.",
+	"TooLarge":          "Reduce the size of the configuration, or split the template.",
 	"CapacityExceeded":  "Delete the new Ingresses or routes that do not fit, or raise spec.ingress.limits.namespaces.",
 	"CheckFailed":       "Fix the reported line in your custom rule or template. If only HAProxy has changed, roll back to its previous version.",
 	"CheckUnfinished":   "Find out why the controller cannot validate the change.",

@@ -31,7 +31,7 @@ const (
 	// maxCellNames limits the hosts or objects in one table cell.
 	maxCellNames = 5
 
-	noIntendedCheckpoint = "The intended output has no checkpoint, so its changes are not included."
+	noIntendedCheckpoint = "The intended configuration has no checkpoint, so its changes are not included."
 )
 
 // count is one of the numbers with which the report begins.
@@ -180,7 +180,7 @@ func auditOpenings(logs []*changes.Log, comparesAccess bool) openingAudit {
 		a.Count.addCaveat("This report was generated without the change log.")
 	}
 	if !comparesAccess {
-		a.Count.addCaveat("Openings are recorded only with the Ingress library, and this fleet is not known to use it.")
+		a.Count.addCaveat("Weakenings are recorded only with the built-in template, and this fleet is not known to use it.")
 	}
 	if gaps > 0 {
 		a.Count.addCaveat("Gaps in the change log: %d.", gaps)
@@ -189,7 +189,7 @@ func auditOpenings(logs []*changes.Log, comparesAccess bool) openingAudit {
 		a.Count.addCaveat("Records that failed verification: %d.", unverified)
 	}
 	if abridged > 0 {
-		a.Count.addCaveat("Records that omit or delay further openings: %d.", abridged)
+		a.Count.addCaveat("Records that omit or delay further weakenings: %d.", abridged)
 	}
 	return a
 }

@@ -153,7 +153,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 			a.open("shop", "web", "").Reported.Number = 3
 		}, "0", atLeastOne, "0", "not in the change log yet: 1"},
 		{"forged record", func(a *audited) { a.record(views.ChainAccess, views.ChangeUnverified, day, "") }, "0", unknown, "0", "failed verification: 1"},
-		{"abridged record", func(a *audited) { a.open("shop", "web", "").Reported.Incomplete = true }, "0", atLeastOne, "0", "further openings: 1"},
+		{"abridged record", func(a *audited) { a.open("shop", "web", "").Reported.Incomplete = true }, "0", atLeastOne, "0", "further weakenings: 1"},
 		{"delayed records", func(a *audited) { a.open("shop", "web", "").Message = "others are delayed" }, "0", atLeastOne, "0", "others are delayed"},
 		{"removed records", func(a *audited) { a.open("shop", "web", "").Link.Sequence = 3 }, "0", atLeastOne, "0", "missing from the change log: 2"},
 		{"removed chain", func(a *audited) {
@@ -175,7 +175,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 			a := newAudited(t)
 			tc.edit(a)
 			page, text := pageOf(t, New(a.Report))
-			clitest.WantText(t, text, "Public routes "+tc.public, "Openings "+tc.openings, "30 days "+tc.certificates, tc.text)
+			clitest.WantText(t, text, "Public routes "+tc.public, "Weakenings "+tc.openings, "30 days "+tc.certificates, tc.text)
 			if got, want := strings.Count(page, `clean" href`), strings.Count(tc.public+tc.openings+tc.certificates, "0"); got != want {
 				t.Errorf("%d numbers are green, want %d", got, want)
 			}

@@ -95,7 +95,7 @@ func TestStatus_AllNamespacesSaysWhichAreServed(t *testing.T) {
 }
 
 func TestCluster_ReportsServerExplanationWhenFallbackFails(t *testing.T) {
-	const explanation = "views are not available: cannot watch leases"
+	const explanation = "the data is not available: cannot watch leases"
 	stale := func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusServiceUnavailable)

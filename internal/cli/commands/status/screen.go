@@ -335,8 +335,8 @@ func (s *screen) addRehearsal() {
 
 var sourceTexts = map[views.OutputSource]string{
 	views.SourceFreshRender:  "a fresh render",
-	views.SourceProvenInputs: "the proven inputs",
-	views.SourceLastOutput:   "the leader's last output",
+	views.SourceProvenInputs: "the last known good inputs",
+	views.SourceLastOutput:   "the leader's last configuration",
 	views.SourceCheckpoint:   "the checkpoint",
 }
 
@@ -349,7 +349,7 @@ func (s *screen) addFacts() {
 		s.add("leader", "%s", fencing.PodOf(status.Leader))
 	}
 	if s.reliesOnDelta() {
-		s.add("retained", "an earlier checkpoint and a delta, until the newest checkpoint is stored")
+		s.add("retained", "an earlier checkpoint and a stored difference, until the newest checkpoint is stored")
 	} else if c := s.checkpoint; c != nil {
 		verified := ""
 		if source.ConditionOf(c, views.ConditionVerified).Status == metav1.ConditionTrue {

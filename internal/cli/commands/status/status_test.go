@@ -282,7 +282,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		{"traffic is ignored", func(e *fleet) { e.Template.Spec.Rollout.IgnoreTraffic = true }, Healthy, []string{"spec.rollout.ignoreTraffic is set"}},
 		{"the canary failed", func(e *fleet) { e.rejectCanary() }, Unhealthy, []string{"Rendering True", rejection, "change its probe too", "override annotation to 2-abc"}},
 		{"the canary's traffic stopped", func(e *fleet) {
-			e.rejectCanaryFor(fencing.CanaryNoResult, "", "the first trial refused most requests, and this one forwarded none")
+			e.rejectCanaryFor(fencing.CanaryNoResult, "", "the first run refused most requests, and this one forwarded none")
 		}, Unhealthy, []string{"may be stopping the pods or their traffic", "stopped receiving requests", "undo it"}},
 		{"the report is stale", func(e *fleet) { e.Reported = fleetTime.Add(-time.Minute) }, HealthUnknown, []string{"Ready Unknown", "ReportMissing"}},
 		{"the leader cannot renew its Lease", func(e *fleet) {
@@ -505,7 +505,7 @@ func TestStatus_ReadsHAPTICSignals(t *testing.T) {
 		texts   []string
 	}{
 		{"the leader continues with the previous template", rejected, nil, Unhealthy,
-			[]string{"Ready False", "ConfigInvalid:", "Recoverable True", "!Rendering False", "start from the proven inputs"}},
+			[]string{"Ready False", "ConfigInvalid:", "Recoverable True", "!Rendering False", "start from the last known good inputs"}},
 		{"no new controller can start", rejected, []string{"ConfigInvalid", "LoadGateFailed"}, Unhealthy, []string{"Recoverable False", "do not restart a running controller"}},
 		{"HAProxy rejects the output", rejected, []string{"ConfigInvalid", "HAProxyValidationFailed"}, Unhealthy, []string{"Rendering False", "Recoverable True"}},
 		{"an unknown reason", rejected, []string{"ConfigInvalid", "Other"}, Unhealthy, []string{"Ready False", "!Rendering False"}},
@@ -533,8 +533,8 @@ func TestStatus_ReadsHAPTICSignals(t *testing.T) {
 func TestStatus_IsNotHealthyIfNamespaceIsOmitted(t *testing.T) {
 	s := newFleet(t).WithAPI(t)
 	for warning, want := range map[string]Health{
-		"holdfast-apiserver serves only these namespaces: edge":                          Healthy,
-		"holdfast-apiserver cannot read these namespaces, so their views are omitted: a": HealthUnknown,
+		"holdfast-apiserver serves only these namespaces: edge":                            Healthy,
+		"holdfast-apiserver cannot read these namespaces, so their objects are omitted: a": HealthUnknown,
 	} {
 		status, screen := statusOf(t, clitest.ClusterAs(t, s, "", clitest.DeniedToViewer, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Warning", fmt.Sprintf("299 - %q", warning))

@@ -135,7 +135,7 @@ func describeUnread(checkpoints []source.Checkpoint, isLive bool) string {
 
 	why := "the input lacks.\nTo check them, add those with -f"
 	if isLive {
-		why = "you may not read.\nThe API server checks them, and its RetainedCheckpoints show the verdict"
+		why = "you may not read.\nThe API server checks them, and its RetainedCheckpoints show the result"
 	}
 	return fmt.Sprintf("The configurations and %d of their %d files were checked.\nThe others are in %s that %s.\n",
 		files-unread, files, strings.Join(sets.List(kinds), " and "), why)

@@ -131,12 +131,12 @@ func (a *agent) finishApply(ctx context.Context, result *api.Result) {
 		a.removeTempFiles(ctx)
 	}
 	if result.OK {
-		logger.Info("Applied output", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken,
+		logger.Info("Applied configuration", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken,
 			"worker", result.HAProxy.WorkerPID)
 		return
 	}
 
-	logger.Info("Rejected output", "plan", result.PlanID, "stage", result.Error.Stage, "worker", result.HAProxy.WorkerPID)
+	logger.Info("Rejected configuration", "plan", result.PlanID, "stage", result.Error.Stage, "worker", result.HAProxy.WorkerPID)
 }
 
 // removeUnusedSets deletes the sets that the journal no longer references. Failures are only
@@ -253,7 +253,7 @@ func (a *agent) rejectReload(ctx context.Context, staged *filestore.Set, outcome
 	switch {
 	case outcome.Result == api.StageUnresolved:
 		detail.Stage = api.StageUnresolved
-		const format = "could not determine within %s whether HAProxy loaded or rejected the output: %v"
+		const format = "could not determine within %s whether HAProxy loaded or rejected the configuration: %v"
 		detail.Message = sanitizeMessage(fmt.Sprintf(format, a.haproxy.ReloadTimeout, outcome.Err))
 	case outcome.Log != "":
 		detail.Message = extractAlerts(outcome.Log)

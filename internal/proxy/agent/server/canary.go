@@ -46,7 +46,7 @@ func (f *canaryFailure) detail() *api.ErrorDetail {
 		return &api.ErrorDetail{Stage: api.StageTraffic, Message: f.err.Error()}
 	}
 	if f.probe == "" {
-		return &api.ErrorDetail{Stage: api.StageUnresolved, Message: sanitizeMessage(fmt.Sprintf("could not probe the output: %v", f.err))}
+		return &api.ErrorDetail{Stage: api.StageUnresolved, Message: sanitizeMessage(fmt.Sprintf("could not probe the configuration: %v", f.err))}
 	}
 	return &api.ErrorDetail{Stage: api.StageProbe, Message: sanitizeMessage(fmt.Sprintf("probe %q: %v", f.probe, f.err))}
 }

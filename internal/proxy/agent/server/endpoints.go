@@ -126,7 +126,7 @@ func (a *agent) restoreOutputs(ctx context.Context) {
 }
 
 // errNoEndpoints marks an apply that has to be retried because its endpoints are not available.
-var errNoEndpoints = errors.New("the endpoints of the output's Services are not available")
+var errNoEndpoints = errors.New("the endpoints of the configuration's Services are not available")
 
 // awaitEndpoints makes an upload the incoming set, and waits for answers about the Service ports that it adds.
 func (a *agent) awaitEndpoints(ctx context.Context, up *upload) error {

@@ -37,7 +37,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	in := promauto.With(reg)
 	m := &metrics{
 		applies: in.NewCounterVec(counter("apply_total",
-			"Number of requests to apply an output, by how the output was applied: reload, scheduled, runtime, file_only, noop or rejected."),
+			"Number of requests to apply a configuration, by how it was applied: reload, scheduled, runtime, file_only, noop or rejected."),
 			[]string{"mode"}),
 		rejections: in.NewCounterVec(counter("apply_rejected_total",
 			"Number of rejected applies, by stage: reload, probe, unresolved, conflict, missing, or the stage of a request error."),

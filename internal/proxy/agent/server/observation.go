@@ -96,7 +96,7 @@ func (a *agent) observeTraffic(ctx context.Context, t *trafficTrial, loaded hapr
 		case len(trial) < int(api.ObservationTime/time.Second):
 			continue
 		case t.mustForward && total.Forwarded == start.Forwarded:
-			return nil, errors.New("the first trial refused most requests, and this one forwarded none")
+			return nil, errors.New("the first run refused most requests, and this one forwarded none")
 		}
 
 		now, err := a.haproxy.Observe(ctx)

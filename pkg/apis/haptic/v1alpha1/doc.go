@@ -1,5 +1,5 @@
-// Package v1alpha1 contains the custom resources of the haproxy-haptic.org API group: the
-// template, the outputs rendered from it, and their auxiliary files.
+// Package v1alpha1 contains the custom resources of the haproxy-haptic.org API group: the template,
+// the configurations rendered from it, and their auxiliary files.
 //
 // The JSON schema is shared with HAPTIC 0.5 and later. Rename a field or change its type only if
 // HAPTIC's objects remain readable. The CRDs preserve unknown fields, and these types ignore them.

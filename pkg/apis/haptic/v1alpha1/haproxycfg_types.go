@@ -5,9 +5,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one
-// of three roles: the current output of a template, a render that HAProxy rejected, or a
-// checkpoint. A checkpoint is an output that a pod acknowledged and from which new pods can be
+// HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one of
+// three roles: the current configuration of a template, a render that HAProxy rejected, or a
+// checkpoint. A checkpoint is a configuration that a pod acknowledged and from which new pods can be
 // started. It has spec.retainedPlan and the label haproxy-haptic.org/retained-for.
 //
 // +genclient
@@ -25,8 +25,8 @@ type HAProxyCfg struct {
 
 	// spec holds the path and content of the configuration file.
 	Spec HAProxyCfgSpec `json:"spec"`
-	// status references the auxiliary files and lists the pods that run the configuration. On a
-	// template's current output, it also references the checkpoints.
+	// status references the auxiliary files and lists the pods that run the configuration. On a template's
+	// current configuration, it also references the checkpoints.
 	// +optional
 	Status HAProxyCfgStatus `json:"status,omitempty"`
 }
@@ -59,8 +59,8 @@ type HAProxyCfgSpec struct {
 //
 // +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyCfgStatus struct {
-	// retainedConfigs references the committed checkpoints, newest first. It is used only on a
-	// template's current output.
+	// retainedConfigs references the committed checkpoints, newest first. It is used only on a template's
+	// current configuration.
 	// +optional
 	// +listType=atomic
 	RetainedConfigs []RetainedConfigReference `json:"retainedConfigs,omitempty"`

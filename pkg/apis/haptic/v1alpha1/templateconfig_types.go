@@ -18,8 +18,8 @@ const ConditionReconciling = "Reconciling"
 // the controllers nor the proxies are being rolled out. Otherwise it is absent.
 const ConditionStalled = "Stalled"
 
-// ConditionValidated is True if the newest template renders and passes HAProxy's configuration
-// check. It is False otherwise, even while the proven template is used instead.
+// ConditionValidated is True if the newest template renders and passes HAProxy's configuration check.
+// It is False otherwise, even while the last known good template is used instead.
 const ConditionValidated = "Validated"
 
 // ConditionHTTPResources is True if the latest content of all httpResources has been fetched
@@ -35,9 +35,9 @@ const ConditionInputsAccepted = "InputsAccepted"
 // namespace. Its message has the usage.
 const ConditionCapacityAvailable = "CapacityAvailable"
 
-// ConditionRetained is True if the output that the pods last acknowledged is stored as a
-// checkpoint, from which new pods can be started. While the leader publishes nothing, it
-// describes the output that the intent names.
+// ConditionRetained is True if the configuration that the pods last acknowledged is stored as a
+// checkpoint, from which new pods can be started. While the leader publishes nothing, it describes the
+// configuration that the intent names.
 const ConditionRetained = "Retained"
 
 // ConditionLeaderElected is True once a controller has become the template's leader, and False
@@ -48,13 +48,13 @@ const ConditionLeaderElected = "LeaderElected"
 // the template's namespace.
 const ConditionConflictFree = "ConflictFree"
 
-// ConditionInputsStored is False if part of the proven inputs could not be
-// stored, or could not be restored by a new leader.
+// ConditionInputsStored is False if part of the last known good inputs could not be stored, or could
+// not be restored by a new leader.
 const ConditionInputsStored = "InputsStored"
 
-// HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration
-// from them, and which pods to deploy it to. Stored outputs and checkpoints are trusted only if
-// they belong to this object's UID.
+// HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration from
+// them, and which pods to deploy it to. Stored configurations and checkpoints are trusted only if they
+// belong to this object's UID.
 //
 // +genclient
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -87,9 +87,9 @@ type HAProxyTemplateConfig struct {
 // +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="has(self.ingress) != has(self.haproxyConfig) || oldSelf.hasValue() && oldSelf.value() == self",message="set exactly one of ingress and haproxyConfig; ingress: {} serves Ingresses with the default settings"
 // +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="!has(self.ingress) || !has(self.templatingSettings) || !has(self.templatingSettings.extraContext) || oldSelf.hasValue() && oldSelf.value() == self",message="templatingSettings.extraContext is only for custom templates; move the settings to ingress"
 type HAProxyTemplateConfigSpec struct {
-	// ingress serves Ingresses with the library that is built into the controller. "ingress: {}" is a
+	// ingress serves Ingresses with the template that is built into the controller. "ingress: {}" is a
 	// working fleet. The spec's maps, files, snippets, watches and probes are added to those of the
-	// library, and must have other names. Set either this field or haproxyConfig.
+	// built-in template, and must have other names. Set either this field or haproxyConfig.
 	// +optional
 	Ingress *IngressConfig `json:"ingress,omitempty"`
 	// podSelector selects the HAProxy pods that receive the configuration. They must be in the
@@ -127,10 +127,10 @@ type HAProxyTemplateConfigSpec struct {
 	// templatingSettings provides additional values to a custom template.
 	// +optional
 	TemplatingSettings TemplatingSettings `json:"templatingSettings,omitempty"`
-	// controller configures leader election and how outputs are stored.
+	// controller configures leader election and how configurations are stored.
 	// +optional
 	Controller ControllerSettings `json:"controller,omitempty"`
-	// dataplane configures how outputs are deployed to the HAProxy pods.
+	// dataplane configures how configurations are deployed to the HAProxy pods.
 	// +optional
 	Dataplane DataplaneSettings `json:"dataplane,omitempty"`
 	// recovery configures what the controller does when the newest inputs are invalid.
@@ -148,10 +148,10 @@ type HAProxyTemplateConfigSpec struct {
 
 // Rollout configures how a template change is tested on the canary pod.
 type Rollout struct {
-	// probes are requests that the canary pod sends to itself just before and just after it loads
-	// the output of a changed template. If a probe passes before and fails afterwards, the pod
-	// restores its previous configuration and the change is rejected. A probe that already failed
-	// before the change is ignored.
+	// probes are requests that the canary pod sends to itself just before and just after it loads the
+	// configuration from a changed template. If a probe passes before and fails afterwards, the pod
+	// restores its previous configuration and the change is rejected. A probe that already failed before
+	// the change is ignored.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
@@ -162,11 +162,11 @@ type Rollout struct {
 	// intended restriction, and remove it afterwards. The probes still run.
 	// +optional
 	IgnoreTraffic bool `json:"ignoreTraffic,omitempty"`
-	// maxRemovedPercent is how far a changed template may lower the number of routes, of backends
-	// with servers, or of TLS names, compared with the proven template for the same objects.
-	// A template that removes more is refused. One removal is always allowed, unless it is the last.
-	// Only counts are compared, so renaming backends or map keys removes nothing. The default is 30.
-	// The limit does not apply in strict mode.
+	// maxRemovedPercent is how far a changed template may lower the number of routes, of backends with
+	// servers, or of TLS names, compared with the last known good template for the same objects. A
+	// template that removes more is refused. One removal is always allowed, unless it is the last. Only
+	// counts are compared, so renaming backends or map keys removes nothing. The default is 30. The limit
+	// does not apply in strict mode.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
@@ -273,9 +273,9 @@ type WatchedResource struct {
 	IndexBy []string `json:"indexBy,omitempty"`
 }
 
-// HTTPResource is a document that the controller fetches periodically. New content takes effect
-// once an output rendered from it has passed HAProxy's configuration check. Until then, and while
-// the document cannot be fetched, the last accepted content stays in use.
+// HTTPResource is a document that the controller fetches periodically. New content takes effect once a
+// configuration rendered from it has passed HAProxy's configuration check. Until then, and while the
+// document cannot be fetched, the last accepted content stays in use.
 type HTTPResource struct {
 	// url is the http or https URL of the document. Its query is never shown in logs, events or conditions.
 	// +kubebuilder:validation:XValidation:rule="!self.matches('^[^/]*//[^/?#]*@')",message="must not contain a user or password, because auditors can read the template; set HTTP_RESOURCE_CREDENTIALS on the controller instead"
@@ -365,7 +365,7 @@ type ControllerSettings struct {
 	// leaderElection configures leader election among the controller replicas.
 	// +optional
 	LeaderElection LeaderElectionSettings `json:"leaderElection,omitempty"`
-	// configPublishing configures how outputs are stored in the cluster.
+	// configPublishing configures how configurations are stored in the cluster.
 	// +optional
 	ConfigPublishing ConfigPublishingSettings `json:"configPublishing,omitempty"`
 }
@@ -404,7 +404,7 @@ type LeaderElectionSettings struct {
 	RetryPeriod *metav1.Duration `json:"retryPeriod,omitempty"`
 }
 
-// ConfigPublishingSettings configures how outputs are stored in the cluster.
+// ConfigPublishingSettings configures how configurations are stored in the cluster.
 type ConfigPublishingSettings struct {
 	// compressionThreshold is the size in bytes above which content is stored compressed. 0
 	// disables compression. Defaults to 4096 (4 KiB).
@@ -427,7 +427,7 @@ type ConfigPublishingSettings struct {
 	EarlierCheckpointsMaxAge *metav1.Duration `json:"earlierCheckpointsMaxAge,omitempty"`
 }
 
-// DataplaneSettings configures how outputs are deployed to the HAProxy pods.
+// DataplaneSettings configures how configurations are deployed to the HAProxy pods.
 type DataplaneSettings struct {
 	// minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes
 	// that need no reload wait only for a pending reload, and streamed endpoints never wait. Defaults to 2s.
@@ -452,10 +452,9 @@ type DataplaneSettings struct {
 	// +kubebuilder:validation:MaxLength=32
 	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('10s') && duration(self) <= duration('2m')",message="must be between 10s and 2m, with the unit ms, s, m or h, such as 30s"
 	DeploymentTimeout *metav1.Duration `json:"deploymentTimeout,omitempty"`
-	// configPublishInterval is the minimum time between two writes of the output to its
-	// HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
-	// wait. Defaults to 10s.
-	// It must be between 0s and 5m.
+	// configPublishInterval is the minimum time between two writes of the configuration to its HAProxyCfg.
+	// It is also the longest wait between two checkpoints, and in strict mode the fixed wait. Defaults to
+	// 10s. It must be between 0s and 5m.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
@@ -471,15 +470,15 @@ type HAProxyTemplateConfigStatus struct {
 	// a controller has seen the template, so that tools such as Helm and Flux wait for that.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// override is set while the gate or the canary refuses a change that an operator may force. To
-	// force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition
+	// override is set while the removal check or the canary refuses a change that an operator may force.
+	// To force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition
 	// says what would be lost.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[0-9a-f,-]*$`
 	Override string `json:"override,omitempty"`
-	// library identifies the leader's Ingress library, which the Ready condition is about. It is not
-	// set for a custom template.
+	// library identifies the leader's built-in template, which the Ready condition is about. It is not set
+	// for a custom template.
 	// +optional
 	Library LibraryStatus `json:"library,omitzero"`
 	// conditions are the latest observations of the template's state. Ready, Reconciling and Stalled
@@ -490,13 +489,14 @@ type HAProxyTemplateConfigStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// LibraryStatus identifies the Ingress library that is built into a controller.
+// LibraryStatus identifies the template that is built into a controller.
 type LibraryStatus struct {
 	// release is the version of the controller.
 	// +optional
 	Release string `json:"release,omitempty"`
-	// digest identifies what the library makes of the spec of observedGeneration. An upgrade that
-	// changes it is tested like an edit of the template. It is empty if the library refuses the spec.
+	// digest identifies what the built-in template makes of the spec of observedGeneration. An upgrade
+	// that changes it is tested like an edit of the template. It is empty if the built-in template refuses
+	// the spec.
 	// +optional
 	Digest string `json:"digest,omitempty"`
 }

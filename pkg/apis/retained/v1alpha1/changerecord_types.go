@@ -42,9 +42,10 @@ type ChangeType string
 
 // Values of ChangeType.
 const (
-	// ChangeDeployed means that the intended output changed in more than its servers, or that a routed Service changed.
+	// ChangeDeployed means that the intended configuration changed in more than its servers, or that a routed Service
+	// changed.
 	ChangeDeployed ChangeType = "Deployed"
-	// ChangeWeakened means that an output may admit requests that the previous one refused.
+	// ChangeWeakened means that a configuration may admit requests that the previous one refused.
 	ChangeWeakened ChangeType = "Weakened"
 	// ChangeTampered means that a stored object stopped verifying, or that an agent found drift.
 	ChangeTampered ChangeType = "Tampered"
@@ -76,7 +77,7 @@ type Change struct {
 	// message has details.
 	// +optional
 	Message string `json:"message,omitempty"`
-	// checksum is the content checksum of the output.
+	// checksum is the content checksum of the configuration.
 	// +optional
 	Checksum string `json:"checksum,omitempty"`
 	// outcome is how far the deployment had got when the record was written: Retained, Acknowledged,
@@ -116,10 +117,10 @@ type ReportedChange struct {
 	// epoch is the number of the leader term.
 	// +optional
 	Epoch int64 `json:"epoch,omitempty"`
-	// diff compares the output with the previous one.
+	// diff compares the configuration with the previous one.
 	// +optional
 	Diff *RoutingDiff `json:"diff,omitempty"`
-	// causes lists the objects that changed together with the output.
+	// causes lists the objects that changed together with the configuration.
 	// +optional
 	// +listType=atomic
 	Causes []ChangedObject `json:"causes,omitempty"`
@@ -165,8 +166,8 @@ type RoutingDiff struct {
 	// tlsNames counts the TLS names. A changed name has another certificate.
 	// +optional
 	TLSNames ChangeCounts `json:"tlsNames,omitzero"`
-	// hosts lists up to 10 hosts or wildcards whose routes, certificates, listeners or Services changed. * stands for all hosts.
-	// Only the Ingress library reports them.
+	// hosts lists up to 10 hosts or wildcards whose routes, certificates, listeners or Services changed. * stands for
+	// all hosts. Only the built-in template reports them.
 	// +optional
 	// +listType=atomic
 	Hosts []string `json:"hosts,omitempty"`
@@ -238,8 +239,8 @@ type Period struct {
 
 // RecordedContent identifies the content of a record.
 type RecordedContent struct {
-	// checksum identifies the checkpoint that the content was taken from. It may differ from the
-	// record's output in its servers.
+	// checksum identifies the checkpoint that the content was taken from. It may differ from the record's
+	// configuration in its servers.
 	Checksum string `json:"checksum"`
 	// digest is the SHA-256 digest of the content subresource, in hex. The content includes a random
 	// salt, so the digest does not help to guess it.

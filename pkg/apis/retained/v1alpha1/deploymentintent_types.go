@@ -4,9 +4,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// DeploymentIntent shows whether a template's HAProxy fleet works: which output (a rendered
-// configuration with its files) it should run, whether its proxies run that output, and whether it
-// can be recovered from a checkpoint. It is read-only. There is one for each HAProxyTemplateConfig.
+// DeploymentIntent shows whether a template's HAProxy fleet works: which configuration it should run,
+// whether its proxies run that configuration, and whether it can be recovered from a checkpoint. It is
+// read-only. There is one for each HAProxyTemplateConfig.
 //
 // +genclient
 // +genclient:onlyVerbs=get,list,watch
@@ -34,13 +34,12 @@ const (
 	// ConditionServing is True if at least one proxy is Ready, and no Ready proxy has been behind
 	// the intent or its endpoints for more than 30 seconds.
 	ConditionServing = "Serving"
-	// ConditionRehearsed is True if the leader's dry run showed that it could start a replacement
-	// pod from a checkpoint if rendering failed. It is Unknown without a leader, and until a
-	// successful dry run has been repeated for a new output or term.
+	// ConditionRehearsed is True if the leader's dry run showed that it could start a replacement pod from
+	// a checkpoint if rendering failed. It is Unknown without a leader, and until a successful dry run has
+	// been repeated for a new configuration or term.
 	ConditionRehearsed = "Rehearsed"
-	// ConditionPublished is True if all files that the template's ordinary (non-checkpoint)
-	// HAProxyCfg references exist and pass verification (ADR-0031). It does not affect the
-	// Recoverable condition.
+	// ConditionPublished is True if all files that the template's current (non-checkpoint) HAProxyCfg
+	// references exist and pass verification (ADR-0031). It does not affect the Recoverable condition.
 	ConditionPublished = "Published"
 )
 
@@ -56,10 +55,10 @@ const (
 	IntentRecovering RecoveryState = "Recovering"
 	// IntentUnrecoverable means that replacement pods would not start if rendering failed now.
 	IntentUnrecoverable RecoveryState = "Unrecoverable"
-	// IntentPending means that the checkpoint of a new output is being written, and is not late.
+	// IntentPending means that the checkpoint of a new configuration is being written, and is not late.
 	// Until it is stored, the Recoverable condition is False.
 	IntentPending RecoveryState = "Pending"
-	// IntentUnknown means that data needed for a verdict could not be read.
+	// IntentUnknown means that data needed to determine the state could not be read.
 	IntentUnknown RecoveryState = "Unknown"
 )
 
@@ -89,8 +88,8 @@ type DeploymentIntentStatus struct {
 	// proxies describes the proxy pods. It is absent if they are not known.
 	// +optional
 	Proxies *Proxies `json:"proxies,omitempty"`
-	// routing counts the routes and backends of the intended output. It can be 15 seconds old. It is
-	// absent if no leader has reported it, as with HAPTIC.
+	// routing counts the routes and backends of the intended configuration. It can be 15 seconds old. It
+	// is absent if no leader has reported it, as with HAPTIC.
 	// +optional
 	Routing *Routing `json:"routing,omitempty"`
 	// held lists up to 50 inputs whose newest revision is not in use.
@@ -112,12 +111,12 @@ type DeploymentIntentStatus struct {
 	// +optional
 	// +listType=atomic
 	Warnings []Warning `json:"warnings,omitempty"`
-	// startFrom is where a new proxy would get its output now: FreshRender, ProvenInputs,
+	// startFrom is where a new proxy would get its configuration now: FreshRender, ProvenInputs,
 	// LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.
 	// +optional
 	StartFrom OutputSource `json:"startFrom,omitempty"`
-	// override is the value of the template's override annotation that would lift the current refusal
-	// by the gate or the canary. It is empty if there is no such refusal.
+	// override is the value of the template's override annotation that would lift the current refusal by
+	// the removal check or the canary. It is empty if there is no such refusal.
 	// +optional
 	Override string `json:"override,omitempty"`
 	// pin describes the operator's pause or rollback. While it is present, no change is deployed.
@@ -125,8 +124,8 @@ type DeploymentIntentStatus struct {
 	Pin *Pin `json:"pin,omitempty"`
 	// template is the HAProxyTemplateConfig the intent belongs to.
 	Template TemplateReference `json:"template"`
-	// intent is the output that the fleet should run. It is absent if nothing has been deployed
-	// yet or the intent record cannot be read.
+	// intent is the configuration that the fleet should run. It is absent if nothing has been deployed yet
+	// or the intent record cannot be read.
 	// +optional
 	Intent *Intent `json:"intent,omitempty"`
 	// source is the Lease from which the intent was read.
@@ -144,7 +143,7 @@ type DeploymentIntentStatus struct {
 	// controller does not record recoveries.
 	// +optional
 	Active *ActiveRecovery `json:"active,omitempty"`
-	// canary is the running or rejected canary of the newest template revision. Its output is not
+	// canary is the running or rejected canary of the newest template revision. Its configuration is not
 	// the intent.
 	// +optional
 	Canary *Canary `json:"canary,omitempty"`
@@ -157,13 +156,13 @@ type DeploymentIntentStatus struct {
 	// +optional
 	// +listType=atomic
 	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`
-	// published is the last complete set of files of the template's ordinary HAProxyCfg, the one
-	// that is not a checkpoint. While the Published condition is not True, it describes an earlier
-	// state. It is absent if the server has not seen a complete set since it started.
+	// published is the last complete set of files of the template's current HAProxyCfg, the one that is
+	// not a checkpoint. While the Published condition is not True, it describes an earlier state. It is
+	// absent if the server has not seen a complete set since it started.
 	// +optional
 	Published *PublishedSet `json:"published,omitempty"`
-	// ignoredPods lists up to 10 pods that the leader's last rehearsal ignored.
-	// They do not block a recovery, although they are not known to run the intended output.
+	// ignoredPods lists up to 10 pods that the leader's last dry run of recovery ignored. They do not
+	// block a recovery, although they are not known to run the intended configuration.
 	// +optional
 	// +listType=atomic
 	IgnoredPods []IgnoredPod `json:"ignoredPods,omitempty"`
@@ -189,19 +188,21 @@ const (
 	ControllerHAPTIC ControllerProduct = "HAPTIC"
 )
 
-// OutputSource says where a new proxy gets its output.
+// OutputSource says where a new proxy gets its configuration.
 // +enum
 type OutputSource string
 
 // Values of OutputSource.
 const (
-	// SourceFreshRender means that the output is rendered from the newest inputs.
+	// SourceFreshRender means that the configuration is rendered from the newest inputs.
 	SourceFreshRender OutputSource = "FreshRender"
-	// SourceProvenInputs means that the output is rendered with an earlier revision of a held input.
+	// SourceProvenInputs means that the configuration is rendered with an earlier revision of a held
+	// input.
 	SourceProvenInputs OutputSource = "ProvenInputs"
-	// SourceLastOutput means the output that the leader rendered before rendering failed. It is lost when that leader exits.
+	// SourceLastOutput means the configuration that the leader rendered before rendering failed. It is lost when that
+	// leader exits.
 	SourceLastOutput OutputSource = "LastOutput"
-	// SourceCheckpoint means that the output is read from a checkpoint.
+	// SourceCheckpoint means that the configuration is read from a checkpoint.
 	SourceCheckpoint OutputSource = "Checkpoint"
 )
 
@@ -269,7 +270,7 @@ type Proxy struct {
 	// is empty until the leader has reported on the pod.
 	// +optional
 	State ProxyState `json:"state,omitempty"`
-	// checksum is the content checksum of the output that the pod runs. It can be 15 seconds old.
+	// checksum is the content checksum of the configuration that the pod runs. It can be 15 seconds old.
 	// +optional
 	Checksum string `json:"checksum,omitempty"`
 	// recovered is true if the pod was started from a checkpoint and still runs it.
@@ -278,7 +279,7 @@ type Proxy struct {
 	// startError says why Kubernetes cannot start the pod.
 	// +optional
 	StartError string `json:"startError,omitempty"`
-	// applyError says why the last attempt to apply an output to the pod failed.
+	// applyError says why the last attempt to apply a configuration to the pod failed.
 	// +optional
 	ApplyError string `json:"applyError,omitempty"`
 }
@@ -289,17 +290,18 @@ type ProxyState string
 
 // Values of ProxyState.
 const (
-	// ProxyCurrent means that the pod runs the intended output, or has been behind it for at most 30 seconds.
+	// ProxyCurrent means that the pod runs the intended configuration, or has been behind it for at most 30
+	// seconds.
 	ProxyCurrent ProxyState = "Current"
 	// ProxyOverdue means that the pod has been behind the intent for more than 30 seconds.
 	ProxyOverdue ProxyState = "Overdue"
-	// ProxyCanary means that the pod is testing another output than the intended one.
+	// ProxyCanary means that the pod is testing a configuration other than the intended one.
 	ProxyCanary ProxyState = "Canary"
 	// ProxyUnverified means that it is not known what the pod runs.
 	ProxyUnverified ProxyState = "Unverified"
 )
 
-// Routing counts what an output serves. It does not include handwritten sections of a template.
+// Routing counts what a configuration serves. It does not include handwritten sections of a template.
 type Routing struct {
 	// routes is the number of map rows that refer to a backend.
 	Routes int32 `json:"routes"`
@@ -318,8 +320,7 @@ type HeldChange struct {
 	Reason string `json:"reason"`
 	// since is when the input was first held.
 	Since metav1.Time `json:"since"`
-	// earlierRevision is true if the proven revision is used, and false if the input is
-	// omitted.
+	// earlierRevision is true if the last known good version is used, and false if the input is omitted.
 	// +optional
 	EarlierRevision bool `json:"earlierRevision,omitempty"`
 }
@@ -374,11 +375,11 @@ type Warning struct {
 	Message string `json:"message"`
 }
 
-// Intent identifies the output that the fleet should run.
+// Intent identifies the configuration that the fleet should run.
 type Intent struct {
-	// planID identifies the output's plan, which describes the structure of the configuration.
+	// planID identifies the plan, which describes the structure of the configuration.
 	PlanID string `json:"planID"`
-	// checksum is the content checksum of the output.
+	// checksum is the content checksum of the configuration.
 	Checksum string `json:"checksum"`
 	// holder is the identity of the controller that recorded the intent. It is empty for intents
 	// recorded by HAPTIC 0.5 and 0.6.
@@ -445,7 +446,8 @@ type Canary struct {
 // +enum
 type CanaryState string
 
-// Values of CanaryState. A canary that has passed is not recorded, because its output is the intent.
+// Values of CanaryState. A canary that has passed is not recorded, because its configuration is the
+// intent.
 const (
 	// CanaryRunning means that the result is not known yet.
 	CanaryRunning CanaryState = "Running"
@@ -481,25 +483,24 @@ const (
 	FormatLegacy SetFormat = "Legacy"
 )
 
-// HistoryOutcome is the result of deploying an output.
+// HistoryOutcome is the result of deploying a configuration.
 // +enum
 type HistoryOutcome string
 
 // Values of HistoryOutcome.
 const (
-	// OutcomeRetained means that a pod acknowledged the output and its checkpoint was promoted.
+	// OutcomeRetained means that a pod acknowledged the configuration and its checkpoint was promoted.
 	OutcomeRetained HistoryOutcome = "Retained"
-	// OutcomeAcknowledged means that a pod acknowledged the output, but no checkpoint was
-	// promoted.
+	// OutcomeAcknowledged means that a pod acknowledged the configuration, but no checkpoint was promoted.
 	OutcomeAcknowledged HistoryOutcome = "Acknowledged"
-	// OutcomeRefused means that pods rejected the output and none acknowledged it.
+	// OutcomeRefused means that pods rejected the configuration and none acknowledged it.
 	OutcomeRefused HistoryOutcome = "Refused"
-	// OutcomeReplaced means that a newer output replaced this one before any pod responded.
+	// OutcomeReplaced means that a newer configuration replaced this one before any pod responded.
 	OutcomeReplaced HistoryOutcome = "Replaced"
-	// OutcomePending means that this is the newest output and no pod has acknowledged it yet.
+	// OutcomePending means that this is the newest configuration and no pod has acknowledged it yet.
 	OutcomePending HistoryOutcome = "Pending"
-	// OutcomeRecovery means that no configuration could be rendered, and pods were started from
-	// this output's checkpoint.
+	// OutcomeRecovery means that no configuration could be rendered, and pods were started from this
+	// configuration's checkpoint.
 	OutcomeRecovery HistoryOutcome = "Recovery"
 )
 

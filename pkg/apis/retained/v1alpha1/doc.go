@@ -1,5 +1,5 @@
 // Package v1alpha1 defines the read-only kinds RetainedCheckpoint, DeploymentIntent, ChangeRecord and ServedRoute.
-// These views are computed from stored objects and Leases and are never stored themselves. They contain no file content
+// These objects are computed from stored objects and Leases and are never stored themselves. They contain no file content
 // or private keys.
 //
 // +k8s:deepcopy-gen=package

@@ -29,13 +29,13 @@ type RetainedCheckpoint struct {
 const (
 	// ConditionVerified is True if all stored data matches its names and checksums.
 	ConditionVerified = "Verified"
-	// ConditionPromoted is True if status.retainedConfigs of the template's ordinary HAProxyCfg
-	// has a pointer to the checkpoint.
+	// ConditionPromoted is True if status.retainedConfigs of the template's current HAProxyCfg has a
+	// pointer to the checkpoint.
 	ConditionPromoted = "Promoted"
-	// ConditionAcknowledged is True if a receipt proves that an HAProxy worker ran the output
+	// ConditionAcknowledged is True if a receipt proves that an HAProxy worker ran the configuration
 	// (ADR-0033).
 	ConditionAcknowledged = "Acknowledged"
-	// ConditionIntended is True if the checkpoint holds the output that the fleet should run.
+	// ConditionIntended is True if the checkpoint holds the configuration that the fleet should run.
 	ConditionIntended = "Intended"
 	// ConditionLoadable is True if the running HAPTIC would load the checkpoint. Its releases only load
 	// their own format. Checkpoints that Holdfast wrote do not have this condition.
@@ -52,7 +52,7 @@ const (
 	// CheckpointRecoverable means that recovery would start replacement pods from the checkpoint.
 	CheckpointRecoverable CheckpointState = "Recoverable"
 	// CheckpointSuperseded means that the checkpoint is intact, but the fleet should run another
-	// output.
+	// configuration.
 	CheckpointSuperseded CheckpointState = "Superseded"
 	// CheckpointPending means that the checkpoint is new, and is still being stored or verified. That may
 	// take the publish interval plus ten seconds.
@@ -62,7 +62,7 @@ const (
 	CheckpointUnrecoverable CheckpointState = "Unrecoverable"
 	// CheckpointDamaged means that stored data was modified or is missing.
 	CheckpointDamaged CheckpointState = "Damaged"
-	// CheckpointUnknown means that data needed for a verdict could not be read.
+	// CheckpointUnknown means that data needed to determine the state could not be read.
 	CheckpointUnknown CheckpointState = "Unknown"
 )
 
@@ -99,8 +99,8 @@ type RetainedCheckpointStatus struct {
 	Template TemplateReference `json:"template"`
 	// checksum is the content checksum of the configuration and files, as 16 hex digits.
 	Checksum string `json:"checksum"`
-	// planID identifies the output's plan, which describes the structure of the configuration. It
-	// is empty if the stored plan cannot be read.
+	// planID identifies the plan, which describes the structure of the configuration. It is empty if the
+	// stored plan cannot be read.
 	// +optional
 	PlanID string `json:"planID,omitempty"`
 	// evidence is a SHA-256 digest of the configuration, plan and files. The server computes it
@@ -112,9 +112,9 @@ type RetainedCheckpointStatus struct {
 	// Holdfast wrote the checkpoint.
 	// +optional
 	LoadedBy string `json:"loadedBy,omitempty"`
-	// blobs are the SHA-256 digests of content that the output needs but that is not stored in
-	// Kubernetes. A replacement pod can start only while a running pod or the original source
-	// still has this content.
+	// blobs are the SHA-256 digests of content that the configuration needs but that is not stored in
+	// Kubernetes. A replacement pod can start only while a running pod or the original source still has
+	// this content.
 	// +optional
 	// +listType=atomic
 	Blobs []string `json:"blobs,omitempty"`
@@ -157,12 +157,12 @@ type RetainedCheckpointStatus struct {
 	// omittedUnverifiedFiles is how many of the omitted files are Damaged or Unknown.
 	// +optional
 	OmittedUnverifiedFiles int32 `json:"omittedUnverifiedFiles,omitempty"`
-	// receipt is the stored proof that a pod's HAProxy worker ran the output. The pod may no
-	// longer exist.
+	// receipt is the stored proof that a pod's HAProxy worker ran the configuration. The pod may no longer
+	// exist.
 	// +optional
 	Receipt *Receipt `json:"receipt,omitempty"`
-	// pods are the pods that report this checksum in the status of the template's ordinary
-	// (non-checkpoint) HAProxyCfg.
+	// pods are the pods that report this checksum in the status of the template's current (non-checkpoint)
+	// HAProxyCfg.
 	// +optional
 	// +listType=atomic
 	Pods []PodReport `json:"pods,omitempty"`
@@ -213,7 +213,7 @@ type ArtifactStatus struct {
 	Shared bool `json:"shared,omitempty"`
 	// verdict is the result of verifying the file: Verified, Damaged or Unknown.
 	Verdict FileVerdict `json:"verdict"`
-	// reason is a machine-readable code that explains the verdict.
+	// reason is a machine-readable code that explains the result.
 	// +optional
 	Reason string `json:"reason,omitempty"`
 	// message names the affected object and field, and the expected and actual values.
@@ -257,7 +257,7 @@ const (
 	FileVerified FileVerdict = "Verified"
 	// FileDamaged means that the file was modified or is missing.
 	FileDamaged FileVerdict = "Damaged"
-	// FileUnknown means that data needed for a verdict could not be read.
+	// FileUnknown means that data needed to determine the state could not be read.
 	FileUnknown FileVerdict = "Unknown"
 )
 
@@ -272,19 +272,19 @@ type ObjectReference struct {
 	UID types.UID `json:"uid,omitempty"`
 }
 
-// Receipt is the stored proof that a pod's HAProxy worker ran an output.
+// Receipt is the stored proof that a pod's HAProxy worker ran a configuration.
 type Receipt struct {
-	// pod is the name of the pod that acknowledged the output.
+	// pod is the name of the pod that acknowledged the configuration.
 	Pod string `json:"pod"`
 	// podUID is the UID of the pod.
 	PodUID string `json:"podUID"`
 	// runtimeID identifies the instance of the pod's proxy container.
 	RuntimeID string `json:"runtimeID"`
-	// mode is how the output was applied, for example by a reload.
+	// mode is how the configuration was applied, for example by a reload.
 	Mode ApplyMode `json:"mode"`
 }
 
-// ApplyMode says how a pod applied an output. The values are spelled as in the stored receipt.
+// ApplyMode says how a pod applied a configuration. The values are spelled as in the stored receipt.
 // +enum
 type ApplyMode string
 
@@ -300,7 +300,7 @@ const (
 	ApplyNoop ApplyMode = "noop"
 )
 
-// PodReport is a pod's entry in the status of the template's ordinary (non-checkpoint) HAProxyCfg.
+// PodReport is a pod's entry in the status of the template's current (non-checkpoint) HAProxyCfg.
 type PodReport struct {
 	// name is the name of the pod.
 	Name string `json:"name"`

@@ -34,7 +34,7 @@ var Definitions = []metav1.TableColumnDefinition{
 	{Name: "Template", Type: "string", Priority: wide, Description: "Template the checkpoint belongs to."},
 	{Name: "Position", Type: "string", Priority: wide, Description: "Position in the template's list of checkpoint pointers."},
 	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the configuration and files."},
-	{Name: "Plan", Type: "string", Priority: wide, Description: "ID of the output's plan."},
+	{Name: "Plan", Type: "string", Priority: wide, Description: "ID of the configuration's plan."},
 	{Name: "Stored Name", Type: "string", Priority: wide, Description: "Name of the HAProxyCfg that stores the checkpoint."},
 }
 
