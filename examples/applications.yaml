@@ -1,3 +1,10 @@
+# One pod stands in for four applications. It uses HAProxy as a small web server, because the demo cannot run
+# container images.
+#
+#   hello     responds with its version, the path that it received, and the header X-User
+#   hello-v2  is the next version of hello
+#   login     accepts the cookie session=valid as the user ann, and otherwise responds with 401
+#   greeter   speaks only HTTP/2, and ends every gRPC call with the status OK
 apiVersion: v1
 kind: Namespace
 metadata:

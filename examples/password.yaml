@@ -1,3 +1,18 @@
+# This Ingress admits only the users in the Secret users, which must be in the same namespace.
+#
+# To try it, first do the setup in README.md.
+#
+#   $ kubectl apply -f examples/password.yaml
+#   $ kubectl -n examples wait servedroute/staff --for=condition=Served --timeout=2m
+#
+# Send requests with no password, a wrong password and the right one:
+#
+#   $ curl -sS -H 'Host: staff.example' http://127.0.0.1:8080/ -o /dev/null -w '%{http_code}\n'
+#   $ curl -sS -H 'Host: staff.example' -u ann:wrong http://127.0.0.1:8080/ -o /dev/null -w '%{http_code}\n'
+#   $ curl -sS -H 'Host: staff.example' -u ann:change-me http://127.0.0.1:8080/
+#   401
+#   401
+#   hello from v1 at /
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,3 +1,5 @@
+# A Gateway that admits the ListenerSets of labeled namespaces, and redirects HTTP for all of them. listener-set.yaml
+# has the commands to try it.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:

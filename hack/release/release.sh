@@ -5,6 +5,15 @@
 # builds the kubectl plugin. hack/release/images.sh lists more settings. This script must work with macOS's bash 3.2.
 #
 #	hack/release/release.sh v0.1.0 DIRECTORY
+#
+# Before it builds anything, it checks that you may push to these repositories below REGISTRY: holdfast-agent,
+# holdfast-apiserver, holdfast-controller, holdfast-haproxy, holdfast-issuer, kubectl-retained and charts/holdfast.
+# Create them if your registry does not do so on the first push. To install the chart from
+# oci://REGISTRY/charts/holdfast, run "helm registry login" first.
+#
+# HAPROXY_IMAGE replaces the base image haproxy:3.4 with another one, by tag or digest. It needs HAProxy 3.4 on its
+# PATH, with OpenSSL, PCRE2 and the Prometheus exporter, the file /etc/ssl/certs/ca-certificates.crt, and /bin/sh,
+# which starts HAProxy in the proxy pod. images/base.txt records the image with its digest.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 

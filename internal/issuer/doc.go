@@ -7,7 +7,7 @@
 // Certificates are renewed 30 days before they expire, and are backdated to tolerate clock skew.
 // The certificate, key and CA bundle are written in one update with a resourceVersion
 // precondition, so multiple issuers can run without leader election. The CA is never rotated
-// automatically. See docs/tasks/tls.md for manual rotation.
+// automatically. See docs/tasks/keys.md for manual rotation.
 //
 // The issuer never creates or lists Secrets, so its RBAC rules can name every object that it
 // accesses. It polls these few objects every few seconds instead of watching them.

@@ -5,6 +5,9 @@
 # put these rules first, because the first matching rule wins. See docs/tasks/audit-a-fleet.md.
 #
 # Do not raise the level. Higher levels copy configurations and private keys into the log.
+#
+# A managed Kubernetes service usually has a fixed policy. Check that it records reads of these resources, and export
+# its entries as one audit.k8s.io Event per line. Reads from before a policy applied cannot be reconstructed.
 apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]

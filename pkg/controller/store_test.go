@@ -189,7 +189,7 @@ var rotateCommand = regexp.MustCompile(`kubectl annotate secret (\S+) -n edge (\
 // rotateKey sends the request of the documented command.
 func (s *scenario) rotateKey() {
 	s.t.Helper()
-	page, err := os.ReadFile("../../docs/tasks/rotate-the-signing-key.md")
+	page, err := os.ReadFile("../../docs/tasks/keys.md")
 	s.must(err)
 	args := rotateCommand.FindSubmatch(page)
 	if args == nil {

@@ -15,7 +15,7 @@
 // JSON, from which "-only docs" generates the chart and the tables of the documentation.
 // The ordinary benchmark grows one fleet with the shipped settings, and keeps changing its applications.
 // The commands benchmark times kubectl and the plugin against such a fleet.
-// The platform benchmark runs four such fleets, and tests the steps in docs/tasks/multiple-fleets.md.
+// The platform benchmark runs four such fleets, and tests the steps in docs/tasks/capacity.md#add-fleets.
 // The soak disturbs one fleet under load for a long time, and fails unless its use of resources levels off.
 // The requests benchmark compares the processes of one proxy pod with a minimal HAProxy, nginx and
 // Traefik under load from h2load, and also saves its results.

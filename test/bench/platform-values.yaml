@@ -1,4 +1,4 @@
-# The platform benchmark adds these values to those in docs/tasks/multiple-fleets.md, so that it fits one machine.
+# The platform benchmark adds these values to those in docs/tasks/capacity.md#add-fleets, so that it fits one machine.
 apiserver: {replicaCount: 1}
 controller: {replicaCount: 1}
 proxy: {replicaCount: 1}

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/docs"
 )
 
-const platformGuideFile = "docs/tasks/multiple-fleets.md"
+const platformGuideFile = "docs/tasks/capacity.md"
 
 // platformGuide has the values and the commands that the platform benchmark takes from its task page.
 type platformGuide struct {

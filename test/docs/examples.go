@@ -2,7 +2,6 @@ package docs
 
 import (
 	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,24 +14,27 @@ type Section struct {
 	Page, Heading string
 }
 
-// The sections whose commands TestExamples_WorkAsDocumented runs in the demo.
+// Example is a manifest whose first comment has the commands that try it. Its path is relative to the repository.
+type Example string
+
+// TestExamples_WorkAsDocumented runs the commands of these sections and examples in the demo, in this order.
 var (
 	ExamplesSetup = Section{"examples/README.md", "Before you begin"}
-	Examples      = []Section{
-		{"docs/tasks/tls.md", "Serve an Ingress over HTTPS"},
-		{"docs/tasks/tls.md", "Verify TLS to a Service"},
-		{"docs/tasks/authentication.md", "Require a password"},
-		{"docs/tasks/authentication.md", "Use an authentication server"},
-		{"docs/tasks/allow-list.md", "Add an allow list"},
-		{"docs/tasks/rewrite.md", "Remove a prefix"},
-		{"docs/tasks/grpc.md", "Route calls to a gRPC server"},
-		{"docs/tasks/split-traffic.md", "Send some requests to a new version"},
-		{"docs/tasks/gateway-api.md", "Serve an HTTPRoute"},
-		{"docs/tasks/gateway-api.md", "Let teams add their own hosts"},
-		{"docs/tasks/move-to-gateway-api.md", "Move a site with TLS and a password"},
-		{"docs/tasks/tls.md", "Pass TLS through to the pods"},
-		{"docs/tasks/auditor-access.md", "Grant access to one namespace"},
-		{"docs/tasks/custom-templates.md", "Try a complete template"},
+	Examples      = []Example{
+		"examples/tls.yaml",
+		"examples/backend-tls.yaml",
+		"examples/password.yaml",
+		"examples/external-auth.yaml",
+		"examples/allow-list.yaml",
+		"examples/rewrite.yaml",
+		"examples/grpc.yaml",
+		"examples/canary.yaml",
+		"examples/gateway.yaml",
+		"examples/listener-set.yaml",
+		"examples/moved-site.yaml",
+		"examples/passthrough.yaml",
+		"examples/auditor.yaml",
+		"examples/custom-template.yaml",
 	}
 	ExamplesCleanup = Section{"examples/README.md", "Clean up"}
 )
@@ -40,24 +42,14 @@ var (
 // ExampleProgram is the directory of the program that the same test builds and runs.
 const ExampleProgram = "examples/watch-checkpoints"
 
-// InExample reports whether the command belongs to one of the Examples.
-func InExample(c Command) bool {
-	for _, section := range Examples {
-		if c.Document == path.Base(section.Page) && c.Heading == section.Heading {
-			return true
-		}
-	}
-	return false
-}
-
-// Step is an "sh" code block. Output is the "text" block that directly follows it, if there is one.
+// Step is a block of commands, and the output that is shown for it, if any.
 type Step struct {
 	Script, Output string
 }
 
 var stepBlocks = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:\n```text\n(.*?)```)?")
 
-// Steps returns the steps of the section, and fails the test if there are none.
+// Steps returns the "sh" blocks of the section, each with the "text" block that directly follows it. It fails the test if there are none.
 func (s Section) Steps(t testing.TB) []Step {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(moduleRoot(t), s.Page))
@@ -72,6 +64,36 @@ func (s Section) Steps(t testing.TB) []Step {
 	}
 	if len(steps) == 0 {
 		t.Fatalf("%s has no commands under the heading %q", s.Page, s.Heading)
+	}
+	return steps
+}
+
+var commentBlock = regexp.MustCompile(`(?m)^#   \$ .*\n(?:#   .*\n)*`)
+
+// Steps returns the indented blocks of the example's comment, in which "$ " marks a command and the other lines are
+// output. It fails the test if there are none.
+func (e Example) Steps(t testing.TB) []Step {
+	t.Helper()
+	manifest, err := os.ReadFile(filepath.Join(moduleRoot(t), string(e)))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var steps []Step
+	for _, block := range commentBlock.FindAllString(string(manifest), -1) {
+		var step Step
+		for line := range strings.Lines(block) {
+			line = strings.TrimPrefix(line, "#   ")
+			if command, isCommand := strings.CutPrefix(line, "$ "); isCommand {
+				step.Script += command
+			} else {
+				step.Output += line
+			}
+		}
+		steps = append(steps, step)
+	}
+	if len(steps) == 0 {
+		t.Fatalf("the comment of %s has no commands", e)
 	}
 	return steps
 }

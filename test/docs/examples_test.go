@@ -7,38 +7,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 const examplesIndex = "examples/README.md"
 
-var (
-	// shownExample matches a link to an example, and the code block that follows it.
-	shownExample   = regexp.MustCompile("(?s)\\[`(examples/[^`]+)`\\]\\([^)]+\\):\n\n```\\w+\n(.*?)```")
-	appliedExample = regexp.MustCompile(`kubectl (?:apply|replace) -f (examples/\S+)`)
-)
+var appliedExample = regexp.MustCompile(`kubectl (?:apply|replace) -f (examples/\S+)`)
 
-func TestExamples_PagesShowEveryFile(t *testing.T) {
-	pages, err := fs.Glob(repository, "docs/*/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	shown := map[string]bool{}
-	for _, page := range append(pages, examplesIndex) {
-		for _, match := range shownExample.FindAllStringSubmatch(repositoryFile(t, page), -1) {
-			file := match[1]
-			shown[file] = true
-			if diff := cmp.Diff(repositoryFile(t, file), match[2]); diff != "" {
-				t.Errorf("%s differs from its copy in %s (-file +page):\n%s", file, page, diff)
-			}
-		}
-	}
+func TestExamples_IndexLinksToEveryFile(t *testing.T) {
 	index := linksOf(examplesIndex, repositoryFile(t, examplesIndex))
 	for _, file := range exampleFiles(t) {
-		if !shown[file] {
-			t.Errorf("no page shows %s", file)
-		}
 		if !slices.ContainsFunc(index, func(link documentLink) bool { return link.file == file }) {
 			t.Errorf("%s does not link to %s", examplesIndex, file)
 		}
@@ -47,10 +24,10 @@ func TestExamples_PagesShowEveryFile(t *testing.T) {
 
 func TestExamples_EveryFileIsApplied(t *testing.T) {
 	steps := ExamplesSetup.Steps(t)
-	for _, section := range Examples {
-		own := section.Steps(t)
+	for _, example := range Examples {
+		own := example.Steps(t)
 		if !slices.ContainsFunc(own, func(step Step) bool { return step.Output != "" }) {
-			t.Errorf("%s shows no output under %q, so the test cannot tell whether the example works", section.Page, section.Heading)
+			t.Errorf("%s shows no output, so the test cannot tell whether the example works", example)
 		}
 		steps = append(steps, own...)
 	}
@@ -62,7 +39,7 @@ func TestExamples_EveryFileIsApplied(t *testing.T) {
 	}
 	for _, file := range exampleFiles(t) {
 		if !applied[file] && path.Dir(file) != ExampleProgram {
-			t.Errorf("no test applies %s: add the section that applies it to Examples", file)
+			t.Errorf("no test applies %s: add the example that applies it to Examples", file)
 		}
 	}
 }

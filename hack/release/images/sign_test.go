@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestSigning_ReleaseVerifiesOnlyWithItsKey runs the commands of docs/tasks/verify-a-release.md.
+// TestSigning_ReleaseVerifiesOnlyWithItsKey runs the commands of docs/tasks/install.md and hack/release/sign.sh.
 func TestSigning_ReleaseVerifiesOnlyWithItsKey(t *testing.T) {
 	repository := startRegistry(t)
 	key := filepath.Join(t.TempDir(), "cosign")

@@ -15,4 +15,12 @@
 //     different output.
 //   - Condition timestamps come from managedFields, which kubectl omits by default. Without them,
 //     creation timestamps are used.
+//
+// If the aggregated API is down or does not serve the namespace, the plugin computes its results from the stored
+// objects, with the user's permissions. Without access to Secrets, Recoverable is then at best Unknown for a fleet
+// with certificates. The status names no failing sites, the commands for the change log fail, and an export has no
+// attestation.
+//
+// Without -n, and in the context's namespace default, commands that only read use the only fleet, if the user may
+// list the fleets of all namespaces.
 package source

@@ -38,7 +38,7 @@ var authenticationAnnotations = slices.Concat(basicAuthAnnotations, externalAuth
 	description: "`any` admits a request that passes the allow list, basic authentication or external authentication. The default is `all`. A deny list always applies.",
 }, {
 	keys:        keys(ingressNginx, "enable-global-auth"),
-	description: "`false` skips the fleet's [default authentication](../tasks/defaults.md), unless that is locked. `true` is invalid without such a default or `auth-url`.",
+	description: "`false` skips the fleet's [default authentication](../tasks/custom-templates.md#set-defaults-for-all-ingresses), unless that is locked. `true` is invalid without such a default or `auth-url`.",
 	parse: func(a *authentication, value string) (err error) {
 		a.wantsDefault, err = parseBool(value)
 		a.optsOut = !a.wantsDefault

@@ -17,7 +17,15 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Defaults apply to all Ingresses and routes of a fleet. See docs/tasks/defaults.md.
+// Some rare cases of defaults:
+//   - An invalid default rejects the template, so the previous settings stay in use.
+//   - Locking proxy-read-timeout also limits proxy-send-timeout, and vice versa.
+//   - A host in a default auth-url is looked up in DNS, unless it names a Service.
+//   - An exempt route keeps the protections of its own Ingress, and its ServedRoute marks it as exempt.
+//   - The redirects of from-to-www-redirect have no protections. ACME challenges and the operator's default backend
+//     need no client certificate.
+
+// Defaults apply to all Ingresses and routes of a fleet. See docs/tasks/custom-templates.md#set-defaults-for-all-ingresses.
 type Defaults struct {
 	v1alpha1.IngressDefaults
 

@@ -12,6 +12,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// Editing custom-http-errors needs no reload. An Ingress that lists a status without a page gets an
+// AnnotationNotApplied event. An empty list opts out of an unlocked default. A request counts as gRPC, and so gets no
+// page, if its Content-Type or that of the response starts with application/grpc.
+
 // AnnotationCustomErrors lists the statuses for which the fleet's pages replace an application's responses.
 const AnnotationCustomErrors = ingressNginx + "custom-http-errors"
 
@@ -99,7 +103,7 @@ type customErrors struct {
 var customErrorsAnnotations = []annotation[customErrors]{
 	{
 		keys:        []string{AnnotationCustomErrors},
-		description: "Status codes, separated by commas, for which [the fleet's error pages](../tasks/error-pages.md) replace the application's responses.",
+		description: "Status codes, separated by commas, for which [the fleet's error pages](../tasks/routing.md#serve-your-own-error-pages) replace the application's responses.",
 		parse: func(c *customErrors, value string) error {
 			c.statusList = parseStatusList(value)
 			return nil

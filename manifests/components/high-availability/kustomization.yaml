@@ -1,5 +1,9 @@
 # Runs two API server replicas: one is active and the other is a warm standby. When you switch
 # from one replica, delete the Service's old endpoints once. See docs/tasks/install.md.
+#
+# To return to one replica, apply the overlay without this component, and wait for the rollout. Then delete the
+# EndpointSlice holdfast-apiserver-active, the Lease and the PodDisruptionBudget holdfast-apiserver, and the Role and
+# RoleBinding holdfast-apiserver:active.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

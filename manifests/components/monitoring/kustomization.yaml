@@ -1,5 +1,8 @@
 # PodMonitors and alert rules for the Prometheus operator, and a dashboard ConfigMap for Grafana's
 # sidecar.
+#
+# To admit a Prometheus in another namespace than monitoring, copy the patch below to your overlay, and change the
+# name.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

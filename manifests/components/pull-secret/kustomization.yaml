@@ -1,4 +1,7 @@
 # Pulls all images with the Secret holdfast-registry, which must exist in the namespace of each pod.
+#
+# Audit mode needs it only in holdfast-system. Keep its credentials valid, or a replacement pod on a new node cannot
+# start.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

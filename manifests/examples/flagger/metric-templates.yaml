@@ -1,5 +1,5 @@
 # Flagger checks that read Holdfast's traffic metrics. Set both addresses to that of your Prometheus.
-# They work with a canary Ingress and with an HTTPRoute. See docs/tasks/flagger.md.
+# They work with a canary Ingress and with an HTTPRoute. See docs/tasks/routing.md#roll-out-applications-with-flagger.
 #
 # The percentage of the new version's requests that did not get a 5xx response.
 apiVersion: flagger.app/v1beta1

@@ -24,8 +24,8 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
-// TestExamples_WorkAsDocumented runs the commands that the pages give for the files in examples/, and
-// compares their output with the pages. Meanwhile, the example program watches the checkpoints.
+// TestExamples_WorkAsDocumented runs the commands in the comments of the files in examples/, and
+// compares their output with those comments. Meanwhile, the example program watches the checkpoints.
 func TestExamples_WorkAsDocumented(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "watch-checkpoints")
 	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-w", "-o", program, "../../../"+docs.ExampleProgram)
@@ -38,11 +38,11 @@ func TestExamples_WorkAsDocumented(t *testing.T) {
 
 	// Later tests expect the demo's own routes.
 	defer awaitRoutes(t, mustNewest(t).Status.Routes)
-	defer shell.follow(t, docs.ExamplesCleanup)
-	shell.follow(t, docs.ExamplesSetup)
+	defer shell.follow(t, docs.ExamplesCleanup.Steps(t))
+	shell.follow(t, docs.ExamplesSetup.Steps(t))
 	shell.start(t, fmt.Sprintf("kubectl -n edge port-forward service/proxy %d:80 %d:443", shell.httpPort, shell.httpsPort))
-	for _, section := range docs.Examples {
-		t.Run(section.Heading, func(t *testing.T) { shell.follow(t, section) })
+	for _, example := range docs.Examples {
+		t.Run(filepath.Base(string(example)), func(t *testing.T) { shell.follow(t, example.Steps(t)) })
 	}
 	eventually(t, "a gRPC client can call the example", shell.callGRPC)
 	awaitNewestPrinted(t, printed)
@@ -71,10 +71,10 @@ func (s exampleShell) command(ctx context.Context, script string) *exec.Cmd {
 	return cmd
 }
 
-// follow runs the steps of a section. It continues after a failure, because a later step may undo a change.
-func (s exampleShell) follow(t *testing.T, section docs.Section) {
+// follow runs the steps in order. It continues after a failure, because a later step may undo a change.
+func (s exampleShell) follow(t *testing.T, steps []docs.Step) {
 	t.Helper()
-	for _, step := range section.Steps(t) {
+	for _, step := range steps {
 		if step.Output == "" {
 			runDocumented(t, s.dir, step.Script)
 			continue

@@ -13,7 +13,7 @@ import (
 )
 
 // TestFleetCA_ManualRotationNeedsNoRestart replaces the fleet's CA with the command in
-// docs/tasks/tls.md. Controllers and agents must both get new certificates, and changes must reach
+// docs/tasks/keys.md. Controllers and agents must both get new certificates, and changes must reach
 // every proxy again, without any restart.
 func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 	bundle := func(ctx context.Context, secret string) (string, error) {
@@ -25,7 +25,7 @@ func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 	}
 	before := restartCounts(t)
 	began := time.Now()
-	for _, c := range documentedCommands(t, docs.UnderHeading("tls.md", "Replace a CA")) {
+	for _, c := range documentedCommands(t, docs.UnderHeading("keys.md", "Replace a CA")) {
 		runDocumented(t, "../../..", c.Text)
 	}
 	eventually(t, "controllers and agents trust the same new CA", func(ctx context.Context) error {

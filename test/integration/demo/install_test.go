@@ -30,9 +30,6 @@ func testedElsewhere(c docs.Command) bool {
 	if usesChangeLog(c) {
 		return true // TestChangeLog_AnswersAnAuditor
 	}
-	if docs.InExample(c) {
-		return true // TestExamples_WorkAsDocumented
-	}
 	return inTutorial(c) // TestTutorials_DocumentedCommandsWork
 }
 
@@ -74,7 +71,7 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 			runDocumented(t, dir, examples.Replace(c.Text))
 		}
 	}
-	purges := docs.UnderHeading("change-log.md", "Purge content")
+	purges := docs.UnderHeading("manage-the-change-log.md", "Purge content")
 	removes := func(c docs.Command) bool { return strings.Contains(c.Text, " delete ") && !purges(c) }
 	full := docs.UnderHeading("install.md", "Install with kustomize")
 	began := time.Now()

@@ -17,6 +17,12 @@ import (
 )
 
 // This file finds what ingress-nginx ignores. That is harmless if Holdfast ignores it too, and a difference otherwise.
+//   - Of two equal paths, both controllers serve the older one, so the newer one gets only a note. So does a default
+//     backend beside the path "/". If two Ingresses were created in the same second, the controllers choose
+//     differently, and the preview refuses one. Manifests without creationTimestamp do not show that.
+//   - Holdfast applies snippets even if allow-snippet-annotations or annotations-risk-level turns them off. For an
+//     absent key, the default follows from the version in the image's tag. Without one, snippets count as on.
+//   - With --disable-catch-all, ingress-nginx ignores each Ingress that has a default backend.
 
 const fieldDefaultBackend = "spec.defaultBackend"
 
