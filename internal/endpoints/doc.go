@@ -8,7 +8,12 @@
 //   - stream carries subscriptions and answers between a sender and an agent.
 //   - follower runs in the agent. It chooses a sender and holds the newest answers.
 //
-// See docs/concepts/endpoints.md and docs/design/endpoints.md for the rules.
+// See docs/concepts/endpoints.md and docs/design/agent.md#streamed-endpoints for the rules.
 //
 // This group must work while rendering fails, so it imports only stored/plan, stored/unreachable and util.
+//
+// A sender watches the namespaces that --endpoint-namespaces lists, or all. Its stream to an agent stays open even if
+// the template is deleted or no longer selects the agent's pod. It lists Services and EndpointSlices again for each new
+// proxy pod, and for an agent that switches to it. Until that list completes, endpoint updates are delayed for all pods
+// that follow this sender.
 package endpoints

@@ -16,6 +16,15 @@ const maxScopeSize = 100_000
 
 // Scope is a superset of the objects that can affect a Result. Its namespaces and references never shrink, because
 // an earlier revision of an Ingress or a route may still be served.
+//
+// Suppose that a tenant attaches large routes to a ListenerSet of another class, and then deletes that set. A route
+// whose set is missing belongs to no class, so this fleet takes it on. The leader has ignored these routes so far, and
+// checks them against the namespace's limit like new ones.
+//
+// Limitations:
+//
+//   - Objects of other classes still add to a leader's peak memory.
+//   - The change log omits the edits of a Service outside the scope, even if a custom backend names it.
 type Scope struct {
 	options    *parse.Options
 	namespaces sets.Set[string]

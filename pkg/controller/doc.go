@@ -13,4 +13,12 @@
 // The process refuses to start with a RefusalError, and writes nothing, if it finds HAPTIC's
 // CRDs, a HAPTIC controller in its namespace, or a foreign holder of its Lease. If Holdfast
 // already manages the fleet, only the foreign holder stops it, and the leader reports the others.
+//
+// # Terms
+//
+//   - An election candidate is a controller that takes part in a leader election. A standalone controller runs without
+//     one, and tracks epochs only in the retained-state Lease.
+//   - A driver chooses the outputs during a term, either by rendering them or by applying the pin.
+//   - Listed endpoints are EndpointSlices that are inputs of a render, so that the output has their addresses as
+//     servers. Otherwise endpoints are streamed to the agents.
 package controller

@@ -21,6 +21,10 @@ const (
 
 // checkWhileStandby validates the newest checkpoint from time to time, unless this process leads. The first check of its
 // next term then loads only the certificates that are new. It writes nothing, and returns when ctx ends.
+//
+// It runs 30 seconds after the start, and then every five minutes if the checkpoint has changed. It keeps only digests
+// of the accepted certificates and TLS settings. With --allow-unsafe-directives, no certificate is skipped, so it runs
+// no check.
 func (c *Controller) checkWhileStandby(ctx context.Context) {
 	checked := ""
 	for delay := firstStandbyCheck; backoff.Sleep(ctx, delay) == nil; delay = standbyCheckInterval {

@@ -21,7 +21,6 @@ const (
 
 	performancePage = "docs/design/performance.md"
 	capacityPage    = "docs/tasks/capacity.md"
-	soakPage        = "docs/design/soak.md"
 	soakChartFile   = "docs/images/soak.svg"
 )
 
@@ -129,7 +128,7 @@ func documentSoak(dir string) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "![Memory, goroutines, open files, stored objects and the size of etcd over time](../images/%s)\n\n", filepath.Base(soakChartFile))
 	results.print(&text)
-	return errors.Join(os.WriteFile(soakChartFile, drawSoakChart(results), 0o600), replaceGenerated(soakPage, generator, text.String()))
+	return errors.Join(os.WriteFile(soakChartFile, drawSoakChart(results), 0o600), replaceGenerated(performancePage, generator+": soak", text.String()))
 }
 
 func documentRequests(dir string) error {

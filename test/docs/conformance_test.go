@@ -14,7 +14,7 @@ import (
 // TestConformancePage_NamesExistingTests checks that each table row's tests are declared in one of
 // the packages that the row names.
 func TestConformancePage_NamesExistingTests(t *testing.T) {
-	page, err := os.ReadFile("../../docs/design/conformance.md")
+	page, err := os.ReadFile("../../conformance/decision-records.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@
 // The controllers are the real code, including client-go's leader election, clientsets and
 // informers. Their environment is simulated: the API server (package fakeapi), the agents,
 // HAProxy's configuration check, and the network. Every request, response and watch event waits on
-// the network until the simulation delivers or drops it. docs/design/glossary.md defines output,
+// the network until the simulation delivers or drops it. docs/design/checkpoints.md defines output,
 // receipt, pointer, term, epoch and claim.
 //
 // # Schedules, traces and scenarios
@@ -131,4 +131,13 @@
 // Pods are not compared with their earlier outputs after a restore of the store, which takes all
 // inputs back, and the verdict is not checked either. The template has no HTTP resources, and is never recreated.
 // The CRDs of the Gateway API are never deleted, and rule 9 does not cover its routes.
+//
+// # Exceptions
+//
+// A stopping controller writes the final checkpoint (rule 6) only if a pod confirms the configuration before the
+// shutdown times out. Rule 8 does not hold for a non-critical HTTP resource that is neither stored nor reachable, or
+// for a held object whose proven revision does not fit into the store. Rule 12 does not apply if the new template
+// renders the intended output, or if no Ready pod has a configuration. Rule 13 does not hold while a check or a canary
+// hangs, or while the leader is blocked. If the recovery controller applies a rollback, the intended checkpoint is not
+// the newest one in the list (rule 6).
 package simulation

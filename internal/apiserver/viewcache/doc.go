@@ -17,4 +17,7 @@
 //
 // The cache expects one writer at a time and persists nothing. It does not deal with HTTP,
 // authorization or the computation of views.
+//
+// The history of each resource holds at most 4,096 changes and about 16 MiB. Beyond the newest 100, a change leaves it
+// after 75 seconds. Versions stay below 2^53, because some dashboards compare them as JavaScript numbers.
 package viewcache

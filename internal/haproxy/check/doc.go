@@ -19,4 +19,7 @@
 // The check prevents clearly invalid outputs from becoming the intent.
 //
 // Messages and warnings can quote the output. Callers must redact secrets before showing them.
+//
+// A process skips only the certificates that it has checked itself. Its first check loads them in batches of 500, which
+// takes less memory.
 package check

@@ -1,5 +1,3 @@
-// Package access computes who can reach each host and path of an output, and what another output weakens. It reads only
-// map rows, and assumes the rules of the shipped Ingress library. The package is pure.
 package access
 
 import (

@@ -28,6 +28,10 @@ var (
 
 // crdGuard ties a watch to one installation of its CRD. Kubernetes deletes the objects before their CRD, so a missing
 // object counts as deleted only if the CRD is intact afterwards. A watch of the CRD could lag, so the guard reads it directly.
+//
+// It checks after the first list, and whenever an object has disappeared. An optional kind counts as empty while its
+// CRD is missing or does not serve v1. A forbidden read never counts as missing. An edit that sets gatewayAPI while the
+// CRDs are not installed is held.
 type crdGuard struct {
 	name   string
 	config Config

@@ -15,4 +15,39 @@
 //  7. A host that no object names belongs to the owner of its wildcard (ownerByWildcard).
 //
 // Guests have paths on a host without owning it, and the rules 4 and 5 do not apply to them (isGuest).
+//
+// # Hosts of the Gateway API
+//
+// Suppose that shop owns a.x.org, and staging has a route for *.x.org. That route must get no requests for a.x.org.
+// Those requests are therefore looked up in a copy of the wildcard's table that has only the routes of shop and of the
+// Gateway's namespace. All hosts whose owners have no route in that table share one copy.
+//
+// Suppose that someone deletes the Gateway by mistake, while an Ingress in staging also names a.x.org. The route in
+// shop still names the host, so shop keeps it, and its requests get 404.
+//
+// A ListenerSet outside its Gateway's namespace declares a rule without paths for each listener, and the routes that
+// attach through it claim hosts for its namespace. Owners are decided without those listeners. Only then does
+// tenantlisteners.go serve the ones whose namespace owns the hostname, so nothing more is stored.
+//
+// Limitations:
+//
+//   - While its Gateway is missing, a route without hostnames keeps only the hosts that another object already names
+//     exactly. Another namespace can claim its other hosts, and its own refusals end. tenants.hostOwners prevents that.
+//   - While its Gateway is missing, any namespace's route without hostnames keeps Ingresses from the hosts that are
+//     stored as "gateway:".
+//   - If you roll back to a checkpoint in which a host is stored as "gateway:", and an Ingress has taken the host
+//     since, another namespace's route can get it on resuming. tenants.hostOwners prevents that.
+//   - A tenant's listener does not isolate a host from the routes that name it on the Gateway's listeners. Those of the
+//     host's owner and of the Gateway's namespace keep working.
+//   - If a route's listener is deleted, and the remaining listeners refuse the route, the route releases its hosts. A
+//     route that names the deleted listener in sectionName keeps them.
+//   - If a host has its own entry in tenants.hostOwners, a rule must name that host. Its owner's wildcard does not
+//     serve it.
+//   - A host that Ingresses serve only through a wildcard moves to the Gateway as soon as a route of their namespace or
+//     of a guest names it. Create its protected routes first.
+//   - If neither a route nor its listener has a hostname, the route replaces the fleet's default backend for both HTTP
+//     and HTTPS, even if it only redirects. tenants.hostlessNamespaces does not apply to it. If two namespaces have
+//     such routes, their paths are ordered as on a shared host.
+//   - A new leader reads the owners from the checkpoint before it deploys a change. While that read fails, changes
+//     wait.
 package admit

@@ -28,6 +28,8 @@ func (h *Hosts) HTTPSListeners() map[string]model.HTTPSListener {
 }
 
 // isDecryptedByTenant reports whether a tenant's listener takes the host of a TLSRoute from the Gateway's broader one.
+//
+// That host is then decrypted, and its TLSRoute reports HostTaken.
 func (h *Hosts) isDecryptedByTenant(m *Member, table model.SiteName) bool {
 	return m.Kind == model.KindTLSRoute && !h.isListening("", table)
 }

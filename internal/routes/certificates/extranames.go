@@ -32,6 +32,15 @@ type extraNameUse struct {
 
 // omitExtraNames sets omittedNames to the extra names beyond maxExtraNameBytes, and reports them on their listeners. The
 // namespaces take turns, so the one with the most names loses them first. Both arguments are keyed by a listener's hostname.
+//
+// Suppose that a tenant's certificate on the listener *.x.org has 100 names. Each becomes a filter in the crt-list, but
+// capacity counts none of them, because a renewal can change them at any time. The listener's hostname, the hosts that
+// routes name, and their wildcards are always served. All other names from Secrets outside the Gateway's namespace
+// share 32 KiB in a fleet. Beyond that, the namespace with the most names loses some, and the listener reports
+// CertificateInvalid.
+//
+// If a host has only a wildcard route, and a tenant's certificate names it exactly, it depends on a limit that all
+// tenants share. Name the host in a route, or use a wildcard certificate.
 func (d *chooser) omitExtraNames(secretsOf map[string][]listenerSecret, claimed map[string][]string) {
 	var all []extraNameUse
 	for _, listenerHost := range slices.Sorted(maps.Keys(secretsOf)) {

@@ -15,6 +15,11 @@ import (
 
 // ByName has the certificates of an output, by TLS name. A name keeps its certificate in the next output
 // if the new content of its Secret is unusable for it. The value is immutable, and the zero value has no certificates.
+//
+// If a renewed certificate is unusable, the previous certificate exists only in the leader's memory and in the
+// checkpoint. It is lost if no proxy had confirmed it, or if the template is deleted while no running controller has
+// the certificate in memory. A previous default certificate is kept only for the hosts and wildcards that it covers,
+// and not for rules without a host.
 type ByName struct{ *servedCertificates }
 
 type servedCertificates struct {

@@ -42,6 +42,9 @@ func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]c
 // excludedHosts returns the hosts below a wildcard that must not get its certificate c. The urgent ones would lose their
 // own certificate, or get the wildcard's client CA. The wildcard of a Gateway's own listener is meant for the routes of all
 // namespaces, so their hosts do not count as foreign.
+//
+// HAProxy prefers a wildcard's ECDSA certificate to a host's RSA certificate. The crt-list entry of a wildcard
+// therefore excludes such hosts, including the hostname of a Gateway's listener that no route names.
 func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (urgent, others []string) {
 	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
 	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""

@@ -20,6 +20,30 @@ import (
 const maxNamespaceCABytes = 1 << 20
 
 // BackendTLS decides which BackendTLSPolicy applies to each port of a Service, and whether it can be enforced.
+//
+// A policy can name only the Services, ConfigMaps and Secrets of its own namespace, and its status quotes none of their
+// content. An invalid or oversized CA makes only the backends of that namespace respond with 500. That includes the
+// routes of other namespaces that use them through a ReferenceGrant. If HAProxy rejects a CA file, the check finds all
+// such files, and the leader renders again without them. Their policies then count as invalid.
+//
+// The kind has a second watch, which reads only the targets, in any version. Its objects close their routes, and are
+// inputs only while the cluster does not serve v1.
+//
+// Limitations:
+//
+//   - A route and its policy have separate watches. If both are created together, the route can be deployed first,
+//     without verification.
+//   - After a rollback, a policy counts as new. Resuming counts the served Ingresses and routes first, and then the
+//     policies, smallest first. If the fleet is then too full for new routes, the policy is held, and its backends
+//     respond with 500. A tenant can bring a half-full fleet to that point by enlarging its served routes meanwhile.
+//   - A policy is charged for one backend of each target, although the routes to a Service can need several.
+//   - A changed CA takes effect for new requests. It ends no response that is in progress.
+//   - "wellKnownCACertificates: System" needs CAs in the images of both HAProxy and the controller. It needs a reload
+//     if a template keeps HAProxy's HTTP client from loading them.
+//   - If a new leader has no permission to read a ConfigMap, the policy's status says that it does not exist, and its
+//     backends respond with 500.
+//   - A rollback trusts the checkpoint's CAs again, even one that was removed since, and warns of that. The preview of
+//     resume does not show a changed CA.
 type BackendTLS struct {
 	graph *Graph
 	// policies is sorted oldest first.

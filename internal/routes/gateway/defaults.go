@@ -36,6 +36,11 @@ func SchemaOf(crd map[string]any, version string) map[string]any {
 }
 
 // RemoveDefaults removes the unknown fields of an unstructured object that equal their default in its OpenAPI schema.
+//
+// Suppose that a newer CRD adds a field with a default to every rule. Holdfast closes a rule that has an unknown field,
+// so the new default would close all routes. The leader therefore reads the CRD's schema when it receives an object
+// with an unknown field. Before it caches the object, it removes the unknown fields that equal their default. While the
+// leader cannot read the schema, all changes to objects of that kind wait.
 func RemoveDefaults(object, schema map[string]any) {
 	// Repeat, because one pass finds at most maxUnknownFields.
 	for removed := true; removed; {

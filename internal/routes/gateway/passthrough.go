@@ -37,6 +37,8 @@ func modeOf(spec *v1.Listener) v1.TLSModeType {
 
 // checkPassthrough says why a listener cannot have the protocol TLS, if it has it. Its hosts escape the operator's rules for
 // requests, so both the operator and the Gateway's owner must agree.
+//
+// A tenant's own ListenerSet cannot provide such a listener.
 func (g *Graph) checkPassthrough(l *listener) fault {
 	switch {
 	case !l.isTLS():

@@ -35,6 +35,12 @@ type Watched struct {
 }
 
 // Patch returns a merge patch for the status of a stored object. It is empty if nothing must be written.
+//
+// A fleet owns the entries in status.parents that have its controller name and a watched parent that gateways selects,
+// or a ListenerSet of one. Status.Patch preserves all other entries and conditions, with their order and timestamps.
+//
+// A Gateway that leaves the fleet while there is no leader, or while the fleet is pinned, keeps its status. So do
+// objects that are no longer watched, and the routes of a Gateway that an edit of gateways or class drops in that time.
 func (s *Status) Patch(stored *unstructured.Unstructured, watched Watched, now time.Time) map[string]any {
 	name := model.Object{Kind: stored.GetKind(), Namespace: stored.GetNamespace(), Name: stored.GetName()}
 	p := patcher{stored: stored, now: now}

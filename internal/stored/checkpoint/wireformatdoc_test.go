@@ -19,16 +19,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-var update = flag.Bool("update", false, "regenerate the examples in docs/design/stored-format.md")
+var update = flag.Bool("update", false, "regenerate the examples in "+wireFormat)
 
-const wireFormat = "../../../docs/design/stored-format.md"
+const wireFormat = "testdata/worked-example.md"
 
 // exampleBlock matches a fenced code block with a language and a name.
 var exampleBlock = regexp.MustCompile("(?ms)^```[a-z]+ ([^ \n]+)\n(.*?)^```$")
 
 var exampleTemplate = TemplateRef{Namespace: "ingress", Name: "web", UID: "4d1a5b0c-6f0e-4c55-9d5b-0c8d7c1f2a11"}
 
-// The worked example in docs/design/stored-format.md must match what the code computes from the example's
+// The worked example of docs/design/stored-format.md must match what the code computes from the example's
 // inputs.
 func TestWireFormatDoc_ExamplesMatchCode(t *testing.T) {
 	document, err := os.ReadFile(wireFormat)

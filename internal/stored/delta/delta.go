@@ -1,7 +1,32 @@
 // Package delta encodes an output as its difference from a checkpoint, the parent. It is pure.
 //
 // A delta is small enough to be stored before its output is deployed, so new pods can start while that output has no
-// checkpoint. It can contain private keys, and no error quotes it. See docs/design/stored-format.md for the format.
+// checkpoint. It can contain private keys, and no error quotes it.
+//
+// A delta is not a checkpoint. It does not appear as a RetainedCheckpoint, cannot be pinned, and does not prove that a
+// pod has run the output. The leader deletes it five seconds after it has promoted the output's own checkpoint. A delta
+// that cannot be stored never holds a change. A rebuilt output starts a pod only if it has the intent's plan ID and
+// checksum.
+//
+// # Format
+//
+// A delta consists of these fields, each preceded by its length as an unsigned varint:
+//
+//  1. The text holdfast-delta-v1, and the path of the configuration.
+//  2. The differences from the parent's stored form: of the JSON list of files, of the plan, and of the configuration.
+//  3. For each listed file, the difference from the parent's file with the same runtime path.
+//  4. A digest of the changed secret files, so that readers of the intent cannot guess their edits from delta.
+//
+// No byte of the parent is used twice, so the result is never larger than the parent and the delta together.
+//
+// # Limitations
+//
+//   - A ResourceQuota that refuses only the delta drops no earlier checkpoint, so that change has no delta. A delta can
+//     also take the last Secret that its checkpoint needs.
+//   - A successor takes the owners of hosts from a rebuilt output, but the kept certificates from the newest
+//     checkpoint.
+//   - The first change of a recreated template can have an unusable delta. If someone removes origin, the leader
+//     restores it only with its next write.
 package delta
 
 import (

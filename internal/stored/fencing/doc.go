@@ -19,4 +19,10 @@
 // A Lease only proves leadership at the time it was read, not at the time of a later side effect.
 // Agents therefore reject old epochs themselves, and the API server rejects stale writes by
 // resourceVersion.
+//
+// A writer of the Lease can take the stored inputs away from the next leader by damaging the signature, and can restore
+// an earlier signed intent until the key is rotated. Removing the signature, or editing the unsigned formerReleases,
+// keeps a canary from waiting for traffic. The delta and the position are signed too, so a restored intent starts no
+// pod while a reachable pod has applied a later one. A rollback or a revert is therefore also applied to pods that
+// never got the undone change.
 package fencing

@@ -10,14 +10,14 @@ import (
 )
 
 func TestIntent_EncodingMatchesDocumentedExample(t *testing.T) {
-	document, err := os.ReadFile("../../../docs/design/stored-format.md")
+	document, err := os.ReadFile("../checkpoint/testdata/worked-example.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, after, _ := strings.Cut(string(document), "```json intent\n")
 	got, _, found := strings.Cut(after, "\n```")
 	if !found {
-		t.Fatal("docs/design/stored-format.md has no example intent")
+		t.Fatal("worked-example.md has no example intent")
 	}
 	want := Intent{
 		UID: "4d1a5b0c-6f0e-4c55-9d5b-0c8d7c1f2a11", Epoch: 7, Claim: "QX3HRD2ZVQ5T4N6M7WJ3A2YKPL",

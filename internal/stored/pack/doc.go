@@ -14,4 +14,8 @@
 // compares that ID, so it returns either the original output or an error.
 //
 // See docs/design/stored-format.md for the formats.
+//
+// A reader first verifies the packed form like any other checkpoint, except that there are no map entries to compare.
+// Unpack reads them from the map files, and the restored plan has schemaVersion 1. The plan ID and the evidence cover
+// holdfastRoutes, but no reader counts the routes again.
 package pack

@@ -15,4 +15,19 @@
 //
 // The package does not contact agents, so pods may still reject a checkpoint that it reports as
 // Recoverable.
+//
+// # Transitional states
+//
+// A new checkpoint is Pending until it is promoted and verified, for at most the publish interval plus ten seconds.
+// That state does not affect its conditions, which the alerts use. A damaged or unreadable checkpoint is never Pending.
+//
+// Suppose that the leader prunes a checkpoint, and the server sees the deletion of a file before that of the
+// checkpoint. If the checkpoint was never promoted, the server reports damage only after it has confirmed that the
+// checkpoint still exists. A promoted checkpoint becomes Damaged without that check, so it can show that state briefly
+// if the watch of HAProxyCfgs lags far behind.
+//
+// While the intended output is stored only as a delta, Recoverable is True with the reason DeltaStored. The aggregated
+// API server verifies only the parent. If the output still has no checkpoint after 20 seconds (by default), the
+// checkpoint is overdue, and Recoverable is Unknown until a rehearsal has rebuilt the output. "kubectl retained verify"
+// also rebuilds the output, if you have permission to read Secrets.
 package inventory

@@ -21,6 +21,14 @@ const unknownOutput = ""
 
 // evidence returns what the last report says about the pods that may be Ready now: each runs one of Evidence.Checksums,
 // or an output that was intended or tested since the time Evidence.Since.
+//
+// The aggregated API server learns the state of the pods from the leader's last report. Access can therefore stay
+// Unknown for 15 seconds after a protection is added, and the API server does not know about drift until a leader
+// reports it. The controllers' clocks must agree with the cluster's.
+//
+// Access is Unknown with the reason AccessChanging for the objects whose access has changed, and for those with a path
+// that falls through to one. Public paths stay Public. It is Unknown for the whole fleet if the template has changed, a
+// pod may still run a canary, or the intent no longer lists all changes since the checkpoint.
 func (l Live) evidence() fleetstatus.Evidence {
 	if l.Report == nil {
 		return fleetstatus.Evidence{}

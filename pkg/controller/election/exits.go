@@ -52,6 +52,9 @@ func (e *Exits) Observe(pod *corev1.Pod) {
 
 // HasExpired implements Settings.HasExpired. It is true if the holder has exited. The holder's restarted container
 // leaves the Lease to another running controller, which has already loaded its inputs.
+//
+// The container must have finished after the Lease was acquired, and the Lease must not have been renewed afterwards.
+// If the kubelet's report is wrong, the old leader is fenced like any other.
 func (e *Exits) HasExpired(lease *coordinationv1.Lease) bool {
 	holder := ptr.Deref(lease.Spec.HolderIdentity, "")
 	podName, _, _ := strings.Cut(holder, "_")

@@ -19,4 +19,9 @@
 //
 // This package has no Kubernetes client. It only asks the term to raise its epoch when necessary.
 // A pod that rejects an output keeps its previous one until the next output or drift check.
+//
+// After a canary has failed its first trial, the leader records the failure and the usual traffic in the intent,
+// deploys waiting changes, and repeats the trial on another busy pod, or else on the same one. A new leader waits up to
+// one second for the Ready pods to respond before it chooses one. If no busy pod has confirmed its output by then, a
+// first trial may go to an idle pod, which runs only the probes.
 package fleet

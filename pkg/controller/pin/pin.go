@@ -2,6 +2,42 @@
 // use it, because it needs no watches and no working template.
 //
 // A term has one pin for its whole life. Setting, changing or removing the pin ends the term.
+//
+// The pin "current" resolves to the checkpoint of the intended output, provided that this checkpoint is first in the
+// pointer list. The plugin stores --reason in the annotation haproxy-haptic.org/pin-reason, which resume removes.
+//
+// # Steps
+//
+// The leader of a pinned term, which can be the recovery controller, takes these steps:
+//
+//  1. It verifies the checkpoint, and validates it with its own HAProxy binary. A controller skips the certificates
+//     that this binary has already accepted.
+//  2. It reads the template without a cache, and waits if the pin has changed.
+//  3. If the intent names another output, it records the checkpoint as the intent. Of the stored inputs, it keeps only
+//     the watched objects, which are no longer a base.
+//  4. It deploys the checkpoint to all pods. Unless it is the recovery controller, it then moves the checkpoint's
+//     pointer to the front of the list.
+//
+// The next leader is usually the same process. It remembers its last output, so it sends the pods only the difference.
+//
+// A rollback can bring back a deleted Secret's certificate. Later outputs are compared with the pinned one. Resuming
+// never returns to an undone revision that the cluster no longer has.
+//
+// # Limitations
+//
+//   - If reading the checkpoint hangs, a new leader waits for 30 seconds before it renders, and again once a minute
+//     until it has deployed.
+//   - After its prompt, rollback looks for new risks only if the fleet has changed. It does not warn of a Service that
+//     was deleted in the meantime.
+//   - The leader cannot apply a pause if the last change gets no checkpoint, for example because of a crash. New pods
+//     then start only if that change has a delta.
+//   - When you resume after a rollback, each host stays with the namespace that owns it in the pinned checkpoint. For
+//     other hosts, the leader uses the owners in the checkpoint that the rollback replaced. If that checkpoint is gone,
+//     the namespace with the oldest Ingress or route gets the host. If a TLS Secret is unusable, the leader can fall
+//     back only to a certificate from the pinned checkpoint.
+//   - If a pod missed the rollback, and the leader is blocked after you resume, that pod keeps the output from before
+//     the rollback. Pin the checkpoint again, or delete the pod.
+//   - If a rollback replaces an output that has no checkpoint, the change log cannot say which access was weakened.
 package pin
 
 import (

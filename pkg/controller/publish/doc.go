@@ -58,4 +58,6 @@
 //   - A file that is being deleted blocks every publication that needs it.
 //   - Shared files are identified by their owner reference, so every checkpoint publication lists
 //     all files in the namespace.
+//   - The leader deletes expired checkpoints only while it can store the newest checkpoint, or when a ResourceQuota
+//     rejects the newest checkpoint.
 package publish

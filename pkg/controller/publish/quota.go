@@ -28,6 +28,9 @@ func isQuotaExceeded(err error) bool {
 // makeRoom frees objects after a ResourceQuota has refused a checkpoint. It drops the checkpoints that the settings no
 // longer keep, or else the oldest one that is kept only for rollbacks. It returns errMadeRoom, errNoRoom or the error
 // of a request. The publication must be retried later, because Kubernetes updates a quota's usage asynchronously.
+//
+// If kube-controller-manager does not update the usage of a full ResourceQuota, each retry drops another earlier
+// checkpoint.
 func (p *Publisher) makeRoom(ctx context.Context, pub *checkpointPublication) error {
 	previous, entries := convert.PointersAndPods(pub.ordinary)
 	if len(previous) == 0 {

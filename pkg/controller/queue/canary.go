@@ -26,6 +26,20 @@ const ReasonCanaryFailed = "CanaryFailed"
 const maxUndecidedCanaries = 3
 
 // runCanary starts the canary of a proposal, or merges it if it needs none.
+//
+// Limitations:
+//
+//   - If the proven template is lost, for example because the template was recreated, and the canary fails, the leader
+//     deploys no route changes until you fix the template. An edit during such a canary can block recovery until a
+//     revision is accepted.
+//   - If the proven template cannot be rendered, the canary tests the new template together with the changed objects.
+//     If such an object makes a probe fail, the leader rejects the template even if it is correct. Use the override in
+//     that case.
+//   - If the proven template is lost, the leader cannot tell whether a probe is new. It therefore requires only those
+//     probes to pass that passed before the change.
+//   - After a rollback, or if the proven template is lost, the trial of a new or unknown revision includes all waiting
+//     changes of Ingresses, and a change of listeners.proxyProtocol is observed too. A rejection then freezes the
+//     routes until it is overridden or the template changes.
 func (m *Machine) runCanary(ev *evaluation) {
 	changesOutput := ev.output.ID.PlanID != m.base.PlanID
 	testsTemplate := ev.hasTemplate() && m.latest.Policy.Mode.RunsCanary() && changesOutput

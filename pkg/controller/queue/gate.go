@@ -100,6 +100,8 @@ func (m *Machine) onCompared(tables Compared) {
 }
 
 // refuseOmissions applies the rule that an object that is left out may remove nothing that is served.
+//
+// A renamed backend is not lost if its routes still lead to the same Service port or server.
 func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	keys := ev.keysForGate()
 	switch {
@@ -142,8 +144,19 @@ func (ev *evaluation) expendedObjects() sets.Set[model.Object] {
 
 // refuseRemovals applies maxRemovedPercent. unusable are the TLS names whose Secret has no valid certificate.
 //
-// It only counts. Additions offset removals, several small edits can together remove more than the limit, and the
-// handwritten sections of a custom template are not counted.
+// It compares counts, so a template may rename its backends and map keys, and a host may move from an Ingress to an
+// HTTPRoute. A count may always drop by one, unless it would reach zero.
+//
+// Limitations:
+//
+//   - If a template names the class of another fleet that is about as large, only the canary can notice the mistake.
+//   - The gate counts deletions during an upgrade against the new release, because a release that overlooks objects
+//     looks the same. If they exceed the percentage, as the deletion of the only Gateway or HTTPRoute does, the fleet
+//     keeps serving, and is blocked until you use the override or return to the previous release.
+//   - A recreated template has no checkpoint, so the gate counts certificate files instead of TLS names. It does not
+//     notice if that template removes lines from a crt-list.
+//   - Additions offset removals, several small edits can together remove more than the limit, and the handwritten
+//     sections of a custom template are not counted.
 func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 	excess := contents.ExcessRemovals(tables.Served, tables.Proposal, unusable, percent)
 	if excess == nil {
@@ -162,6 +175,8 @@ func (m *Machine) explainDeletions(r refusal) refusal {
 }
 
 // refuseLostDefault catches a misspelled name of the default certificate, whose hosts need not be among the TLS names.
+//
+// It needs the proven template, so it does not apply after the stored inputs are lost.
 func refuseLostDefault(secret string) []refusal {
 	if secret == "" {
 		return nil
@@ -173,6 +188,11 @@ func refuseLostDefault(secret string) []refusal {
 
 // refuseLostCRDs waits for the objects that have disappeared with their CRD. It allows no percentage, because they are
 // applied again one by one. For example, the route for / would otherwise serve /admin until its protected route is back.
+//
+// The base records the UID of each CRD. After a rollback, the comparison is with the objects that the rollback has
+// kept.
+//
+// If the stored inputs are lost, the objects of a reinstalled CRD, or of a missing optional one, count as deleted.
 func (m *Machine) refuseLostCRDs(ev *evaluation) []refusal {
 	before := m.base.Objects
 	if before == nil {

@@ -120,6 +120,9 @@ func (m *Machine) allowedMainTurns(main []Key) int {
 	return 1
 }
 
+// namespacesWithDeletions returns the namespaces whose new changes join the main batch even if they have held or queued
+// changes. For example, a tenant renames an Ingress. The deletion is in the next batch, so the route would be missing
+// while the new Ingress waits in the queue.
 func (m *Machine) namespacesWithDeletions() sets.Set[string] {
 	return namespacesOf(sortedKeys(m.deleted))
 }
@@ -144,6 +147,9 @@ func (m *Machine) enqueue(owner string, first ...batch) {
 //
 // An edit that would break a path does not count as held either. It joins the new edits of its namespace, which may repair
 // it. For example, it is deployed together with the Service that it names, or with the deletion of the earlier Service.
+//
+// Changes that exceed the capacity are retried after an edit or a deletion in any namespace, and nothing is rendered if
+// they still do not fit.
 func (m *Machine) scheduleChanges() (main []Key) {
 	queued := sets.New[Key]()
 	for _, b := range m.queue {

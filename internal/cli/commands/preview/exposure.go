@@ -181,6 +181,9 @@ func (s ProxyService) isOnNodes() bool {
 // loadBalancers returns the Services of ingress-nginx that are published, or reachable from outside the cluster. A published
 // LoadBalancer comes first, and then the restricted ones. Without a workload, it relies on the label that the chart and
 // the manifests of ingress-nginx use.
+//
+// If it finds none, the preview can suggest listeners.trustedProxies behind a network load balancer. The missing Service is
+// listed as not checked, unless --publish-service is unset.
 func (in *Input) loadBalancers(classes []string) (found []loadBalancer) {
 	workloads := in.workloadsFor(classes)
 	for _, s := range in.Services {

@@ -60,4 +60,18 @@
 // CA files and crt-lists with options or without SNI filters are not compared, and
 // neither are the servers of backends with conditional blocks (".if"). The agent
 // does not start HAProxy; it gets the version from the running process.
+//
+//   - If a failed reload has replaced the serving worker's Unix sockets, the agent reloads the restored files.
+//   - If the agent crashes during a canary, HAProxy runs the untested output until the agent has restarted.
+//   - If a crt-list has lines with unknown options or without filters, the agent cannot tell whether two certificates
+//     match the same host. A renewal in such a list needs no reload, but can change which of the two HAProxy prefers
+//     until the next reload.
+//   - A request in the first 100 ms after the stop signal, or while the agent is down, can get 503 from an old worker.
+//
+// # The volume
+//
+// The files are in a tmpfs. The kernel charges each page to the container that wrote it, which is the agent. The files
+// thus take nothing from HAProxy's limit, on which the memory guard relies. After the agent restarts, its earlier files
+// count only towards the pod's total. The volume has no sizeLimit, which could make updates fail while memory is still
+// free.
 package server

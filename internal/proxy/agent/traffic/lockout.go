@@ -20,6 +20,9 @@ const (
 )
 
 // Counts are the requests of a period.
+//
+// HAProxy's own 2xx responses, shed requests, old workers and errors of the PROXY protocol count as neither forwarded
+// nor refused. Nor does a forwarded request count if its response takes longer than two seconds.
 type Counts struct {
 	// Forwarded requests are those for which HAProxy tried to reach an application, whatever came back within
 	// api.MaxObservedLatency.
@@ -97,6 +100,12 @@ func (m Minute) ControlShare(control []Counts, rate float64) (share float64, app
 //
 // Both the share and the rate of forwarded requests must fall below half. A scanner lowers only the share, and visitors
 // who leave lower only the rate.
+//
+// Limitations:
+//
+//   - A client that sends most of a fleet's requests can make a harmless template fail both trials. So can traffic that
+//     stops or becomes slow just as the first trial begins, while refusals continue.
+//   - A lockout passes if the refused clients stay away for the whole repeat, while others are served.
 func Judge(usual api.UsualTraffic, trial []Counts) (seen api.Observation, locksOut bool) {
 	total := sum(trial)
 	seen = api.Observation{Usual: usual, Requests: total.Forwarded + total.Refused, Share: total.share()}

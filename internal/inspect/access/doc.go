@@ -1,0 +1,34 @@
+// Package access computes who can reach each host and path of an output, and what another output weakens. It reads only
+// map rows, and assumes the rules of the shipped Ingress library. The package is pure.
+//
+// The change log, diff -f and rollback use the same comparison. It compares by host and scheme, so it also covers a
+// host that moves from an Ingress to an HTTPRoute. A backend with the weight 0 already counts as exposing its Service.
+// Routes for which HAProxy sends a redirect or a fixed response do not count as exposing one.
+//
+// Regular expressions are never run. Two of them are assumed to overlap if their literal prefixes do, as with
+// /api/[0-9]+ and /api/[a-z]+. An edit that removed no protection can therefore count as a weakening. If an unprotected
+// route for /a.* could get the requests for a protected /admin, /admin is Public.
+//
+// Suppose that a tenant deletes the protected path /admin, and later adds it or /admin/users without a password. To
+// record that loss, the leader remembers the protections of about 100 removed or closed paths per namespace, and of
+// about 1,000 in total. This information is lost when the leader changes or the fleet is pinned.
+//
+// The comparison has a work limit for each namespace, and another for all namespaces together. If five namespaces
+// exceed their own limits in one output, the leader may skip other namespaces too.
+//
+// # Limitations
+//
+//   - The first output after the template or its retained-state Lease was recreated has no Weakened record.
+//   - An edit of a route that waits for its Secret can go unrecorded if the leader changes or the fleet is pinned
+//     before the route is served again.
+//   - Routes with a fixed response, such as a snippet's "return 200", are compared only path by path. An edit that
+//     moves such a route to another host and removes its protection can go unrecorded.
+//   - A path counts as a route to its Service even if a "return 200" snippet responds to all its requests. Holdfast
+//     records the exposure of the Service when the path is added, and not when the snippet is removed.
+//   - Adding a public path for a single ACME challenge causes no record, even if the path leads to a protected Service
+//     that responds on every path. The ACCESS column does reflect that path.
+//   - If an edit of a Gateway opens routes, the Weakened record has no author. The Deployed record names the Gateway
+//     and its writer.
+//   - Any custom template makes access Unknown, even an unchanged result of "kubectl retained expand". With
+//     spec.ingress, requestRules are trusted, and set the field snippets of the ServedRoute.
+package access
