@@ -58,7 +58,7 @@ func TestOutage_FailsFastAndUnblocksNamespaceDeletion(t *testing.T) {
 	eventually(t, "the namespace reports the discovery failure", settleTimeout, func(ctx context.Context) error {
 		blocked, err := namespaces.Get(ctx, temporary, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
-			t.Fatal("the namespace was deleted while the server was down, but docs/troubleshooting/api-server.md says that deletion waits")
+			t.Fatal("the namespace was deleted while the server was down, but docs/troubleshooting/controllers.md says that deletion waits")
 		}
 		if err != nil {
 			return err
