@@ -113,6 +113,11 @@ func createExampleInputs(t *testing.T, dir string) {
 	// Some commands impersonate the auditor of the examples.
 	kube(t, "apply", "-f", "../../../examples/auditor.yaml")
 
+	// The roles of a team need its namespace, and the resources of the Gateway API.
+	kube(t, "create", "namespace", web)
+	runDocumented(t, ".", `kubectl apply --server-side -f "$(go list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)/config/crd/standard"`)
+	kube(t, "wait", "--for=condition=Established", "crd", "--all")
+
 	// The migration guide expects an Ingress of ingress-nginx, an overlay with its manifests, and a values file.
 	kube(t, "create", "service", "clusterip", "old", "-n", "default", "--tcp=80")
 	kube(t, "create", "ingress", "old", "-n", "default", "--class=nginx", "--rule=old.example/*=old:80")
