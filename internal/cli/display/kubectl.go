@@ -16,7 +16,8 @@ type Kubectl struct {
 // plainWord matches an argument that a shell passes on unchanged. Shells do not expand "!=".
 var plainWord = regexp.MustCompile(`^(?:[\w./=,:@+-]|!=)+$`)
 
-// Command returns a line that can be pasted into a shell. The arguments may be untrusted.
+// Command returns a line that can be pasted into a shell. The arguments may be untrusted. Every command that the
+// plugin suggests is formatted here.
 func (k Kubectl) Command(args ...string) string {
 	words := []string{"kubectl"}
 	for _, word := range slices.Concat(args, k.ClusterFlags, k.UserFlags) { // kubectl accepts no flag before a plugin's name
