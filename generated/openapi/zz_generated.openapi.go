@@ -218,7 +218,7 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 					},
 					"verdict": {
 						SchemaProps: spec.SchemaProps{
-							Description: "verdict is the result of verifying the file: Verified, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that the file was modified or is missing.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Verified\"` means that the stored file matches the checkpoint.",
+							Description: "verdict is the result of verifying the file: Verified, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that the file was modified or is missing.\n - `\"Unknown\"` means that data needed to determine the state could not be read.\n - `\"Verified\"` means that the stored file matches the checkpoint.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -227,7 +227,7 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is a machine-readable code that explains the verdict.",
+							Description: "reason is a machine-readable code that explains the result.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -527,7 +527,7 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.\n\nPossible enum values:\n - `\"Deployed\"` means that the intended output changed in more than its servers, or that a routed Service changed.\n - `\"Gap\"` means that the log cannot account for a period.\n - `\"Health\"` means that a condition, the pin or the leader of the fleet changed, or that a fallback began or ended.\n - `\"Pruned\"` means that old records or their content were removed to keep the log's bounds.\n - `\"Repaired\"` means that the subject of a Tampered record is intact again.\n - `\"Tampered\"` means that a stored object stopped verifying, or that an agent found drift.\n - `\"Unverified\"` stands in for a stored record that failed verification.\n - `\"Weakened\"` means that an output may admit requests that the previous one refused.",
+							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.\n\nPossible enum values:\n - `\"Deployed\"` means that the intended configuration changed in more than its servers, or that a routed Service changed.\n - `\"Gap\"` means that the log cannot account for a period.\n - `\"Health\"` means that a condition, the pin or the leader of the fleet changed, or that a fallback began or ended.\n - `\"Pruned\"` means that old records or their content were removed to keep the log's bounds.\n - `\"Repaired\"` means that the subject of a Tampered record is intact again.\n - `\"Tampered\"` means that a stored object stopped verifying, or that an agent found drift.\n - `\"Unverified\"` stands in for a stored record that failed verification.\n - `\"Weakened\"` means that a configuration may admit requests that the previous one refused.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -571,14 +571,14 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum of the output.",
+							Description: "checksum is the content checksum of the configuration.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"outcome": {
 						SchemaProps: spec.SchemaProps{
-							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.\n\nPossible enum values:\n - `\"Acknowledged\"` means that a pod acknowledged the output, but no checkpoint was promoted.\n - `\"Pending\"` means that this is the newest output and no pod has acknowledged it yet.\n - `\"Recovery\"` means that no configuration could be rendered, and pods were started from this output's checkpoint.\n - `\"Refused\"` means that pods rejected the output and none acknowledged it.\n - `\"Replaced\"` means that a newer output replaced this one before any pod responded.\n - `\"Retained\"` means that a pod acknowledged the output and its checkpoint was promoted.",
+							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.\n\nPossible enum values:\n - `\"Acknowledged\"` means that a pod acknowledged the configuration, but no checkpoint was promoted.\n - `\"Pending\"` means that this is the newest configuration and no pod has acknowledged it yet.\n - `\"Recovery\"` means that no configuration could be rendered, and pods were started from this configuration's checkpoint.\n - `\"Refused\"` means that pods rejected the configuration and none acknowledged it.\n - `\"Replaced\"` means that a newer configuration replaced this one before any pod responded.\n - `\"Retained\"` means that a pod acknowledged the configuration and its checkpoint was promoted.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Acknowledged", "Pending", "Recovery", "Refused", "Replaced", "Retained"},
@@ -772,7 +772,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.\n\nPossible enum values:\n - `\"Deployed\"` means that the intended output changed in more than its servers, or that a routed Service changed.\n - `\"Gap\"` means that the log cannot account for a period.\n - `\"Health\"` means that a condition, the pin or the leader of the fleet changed, or that a fallback began or ended.\n - `\"Pruned\"` means that old records or their content were removed to keep the log's bounds.\n - `\"Repaired\"` means that the subject of a Tampered record is intact again.\n - `\"Tampered\"` means that a stored object stopped verifying, or that an agent found drift.\n - `\"Unverified\"` stands in for a stored record that failed verification.\n - `\"Weakened\"` means that an output may admit requests that the previous one refused.",
+							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.\n\nPossible enum values:\n - `\"Deployed\"` means that the intended configuration changed in more than its servers, or that a routed Service changed.\n - `\"Gap\"` means that the log cannot account for a period.\n - `\"Health\"` means that a condition, the pin or the leader of the fleet changed, or that a fallback began or ended.\n - `\"Pruned\"` means that old records or their content were removed to keep the log's bounds.\n - `\"Repaired\"` means that the subject of a Tampered record is intact again.\n - `\"Tampered\"` means that a stored object stopped verifying, or that an agent found drift.\n - `\"Unverified\"` stands in for a stored record that failed verification.\n - `\"Weakened\"` means that a configuration may admit requests that the previous one refused.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -816,14 +816,14 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum of the output.",
+							Description: "checksum is the content checksum of the configuration.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"outcome": {
 						SchemaProps: spec.SchemaProps{
-							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.\n\nPossible enum values:\n - `\"Acknowledged\"` means that a pod acknowledged the output, but no checkpoint was promoted.\n - `\"Pending\"` means that this is the newest output and no pod has acknowledged it yet.\n - `\"Recovery\"` means that no configuration could be rendered, and pods were started from this output's checkpoint.\n - `\"Refused\"` means that pods rejected the output and none acknowledged it.\n - `\"Replaced\"` means that a newer output replaced this one before any pod responded.\n - `\"Retained\"` means that a pod acknowledged the output and its checkpoint was promoted.",
+							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.\n\nPossible enum values:\n - `\"Acknowledged\"` means that a pod acknowledged the configuration, but no checkpoint was promoted.\n - `\"Pending\"` means that this is the newest configuration and no pod has acknowledged it yet.\n - `\"Recovery\"` means that no configuration could be rendered, and pods were started from this configuration's checkpoint.\n - `\"Refused\"` means that pods rejected the configuration and none acknowledged it.\n - `\"Replaced\"` means that a newer configuration replaced this one before any pod responded.\n - `\"Retained\"` means that a pod acknowledged the configuration and its checkpoint was promoted.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Acknowledged", "Pending", "Recovery", "Refused", "Replaced", "Retained"},
@@ -1039,7 +1039,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "DeploymentIntent shows whether a template's HAProxy fleet works: which output (a rendered configuration with its files) it should run, whether its proxies run that output, and whether it can be recovered from a checkpoint. It is read-only. There is one for each HAProxyTemplateConfig.",
+				Description: "DeploymentIntent shows whether a template's HAProxy fleet works: which configuration it should run, whether its proxies run that configuration, and whether it can be recovered from a checkpoint. It is read-only. There is one for each HAProxyTemplateConfig.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -1160,7 +1160,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"recovery": {
 						SchemaProps: spec.SchemaProps{
-							Description: "recovery says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable or Unknown.\n\nPossible enum values:\n - `\"Pending\"` means that the checkpoint of a new output is being written, and is not late. Until it is stored, the Recoverable condition is False.\n - `\"Recoverable\"` means that replacement pods would start if rendering failed now.\n - `\"Recovering\"` means that rendering fails and replacement pods are started from the checkpoint.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that replacement pods would not start if rendering failed now.",
+							Description: "recovery says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable or Unknown.\n\nPossible enum values:\n - `\"Pending\"` means that the checkpoint of a new configuration is being written, and is not late. Until it is stored, the Recoverable condition is False.\n - `\"Recoverable\"` means that replacement pods would start if rendering failed now.\n - `\"Recovering\"` means that rendering fails and replacement pods are started from the checkpoint.\n - `\"Unknown\"` means that data needed to determine the state could not be read.\n - `\"Unrecoverable\"` means that replacement pods would not start if rendering failed now.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1197,7 +1197,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"routing": {
 						SchemaProps: spec.SchemaProps{
-							Description: "routing counts the routes and backends of the intended output. It can be 15 seconds old. It is absent if no leader has reported it, as with HAPTIC.",
+							Description: "routing counts the routes and backends of the intended configuration. It can be 15 seconds old. It is absent if no leader has reported it, as with HAPTIC.",
 							Ref:         ref(v1alpha1.Routing{}.OpenAPIModelName()),
 						},
 					},
@@ -1272,7 +1272,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"startFrom": {
 						SchemaProps: spec.SchemaProps{
-							Description: "startFrom is where a new proxy would get its output now: FreshRender, ProvenInputs, LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.\n\nPossible enum values:\n - `\"Checkpoint\"` means that the output is read from a checkpoint.\n - `\"FreshRender\"` means that the output is rendered from the newest inputs.\n - `\"LastOutput\"` means the output that the leader rendered before rendering failed. It is lost when that leader exits.\n - `\"ProvenInputs\"` means that the output is rendered with an earlier revision of a held input.",
+							Description: "startFrom is where a new proxy would get its configuration now: FreshRender, ProvenInputs, LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.\n\nPossible enum values:\n - `\"Checkpoint\"` means that the configuration is read from a checkpoint.\n - `\"FreshRender\"` means that the configuration is rendered from the newest inputs.\n - `\"LastOutput\"` means the configuration that the leader rendered before rendering failed. It is lost when that leader exits.\n - `\"ProvenInputs\"` means that the configuration is rendered with an earlier revision of a held input.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Checkpoint", "FreshRender", "LastOutput", "ProvenInputs"},
@@ -1280,7 +1280,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "override is the value of the template's override annotation that would lift the current refusal by the gate or the canary. It is empty if there is no such refusal.",
+							Description: "override is the value of the template's override annotation that would lift the current refusal by the removal check or the canary. It is empty if there is no such refusal.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1300,7 +1300,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"intent": {
 						SchemaProps: spec.SchemaProps{
-							Description: "intent is the output that the fleet should run. It is absent if nothing has been deployed yet or the intent record cannot be read.",
+							Description: "intent is the configuration that the fleet should run. It is absent if nothing has been deployed yet or the intent record cannot be read.",
 							Ref:         ref(v1alpha1.Intent{}.OpenAPIModelName()),
 						},
 					},
@@ -1331,7 +1331,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"canary": {
 						SchemaProps: spec.SchemaProps{
-							Description: "canary is the running or rejected canary of the newest template revision. Its output is not the intent.",
+							Description: "canary is the running or rejected canary of the newest template revision. Its configuration is not the intent.",
 							Ref:         ref(v1alpha1.Canary{}.OpenAPIModelName()),
 						},
 					},
@@ -1362,7 +1362,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"published": {
 						SchemaProps: spec.SchemaProps{
-							Description: "published is the last complete set of files of the template's ordinary HAProxyCfg, the one that is not a checkpoint. While the Published condition is not True, it describes an earlier state. It is absent if the server has not seen a complete set since it started.",
+							Description: "published is the last complete set of files of the template's current HAProxyCfg, the one that is not a checkpoint. While the Published condition is not True, it describes an earlier state. It is absent if the server has not seen a complete set since it started.",
 							Ref:         ref(v1alpha1.PublishedSet{}.OpenAPIModelName()),
 						},
 					},
@@ -1373,7 +1373,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "ignoredPods lists up to 10 pods that the leader's last rehearsal ignored. They do not block a recovery, although they are not known to run the intended output.",
+							Description: "ignoredPods lists up to 10 pods that the leader's last dry run of recovery ignored. They do not block a recovery, although they are not known to run the intended configuration.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1500,7 +1500,7 @@ func schema_pkg_apis_retained_v1alpha1_HeldChange(ref common.ReferenceCallback) 
 					},
 					"earlierRevision": {
 						SchemaProps: spec.SchemaProps{
-							Description: "earlierRevision is true if the proven revision is used, and false if the input is omitted.",
+							Description: "earlierRevision is true if the last known good version is used, and false if the input is omitted.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1592,12 +1592,12 @@ func schema_pkg_apis_retained_v1alpha1_Intent(ref common.ReferenceCallback) comm
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Intent identifies the output that the fleet should run.",
+				Description: "Intent identifies the configuration that the fleet should run.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"planID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "planID identifies the output's plan, which describes the structure of the configuration.",
+							Description: "planID identifies the plan, which describes the structure of the configuration.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1605,7 +1605,7 @@ func schema_pkg_apis_retained_v1alpha1_Intent(ref common.ReferenceCallback) comm
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum of the output.",
+							Description: "checksum is the content checksum of the configuration.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1785,7 +1785,7 @@ func schema_pkg_apis_retained_v1alpha1_PodReport(ref common.ReferenceCallback) c
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "PodReport is a pod's entry in the status of the template's ordinary (non-checkpoint) HAProxyCfg.",
+				Description: "PodReport is a pod's entry in the status of the template's current (non-checkpoint) HAProxyCfg.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -1906,7 +1906,7 @@ func schema_pkg_apis_retained_v1alpha1_Proxy(ref common.ReferenceCallback) commo
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state says whether a Ready pod follows the intent: Current, Overdue, Canary or Unverified. It is empty until the leader has reported on the pod.\n\nPossible enum values:\n - `\"Canary\"` means that the pod is testing another output than the intended one.\n - `\"Current\"` means that the pod runs the intended output, or has been behind it for at most 30 seconds.\n - `\"Overdue\"` means that the pod has been behind the intent for more than 30 seconds.\n - `\"Unverified\"` means that it is not known what the pod runs.",
+							Description: "state says whether a Ready pod follows the intent: Current, Overdue, Canary or Unverified. It is empty until the leader has reported on the pod.\n\nPossible enum values:\n - `\"Canary\"` means that the pod is testing a configuration other than the intended one.\n - `\"Current\"` means that the pod runs the intended configuration, or has been behind it for at most 30 seconds.\n - `\"Overdue\"` means that the pod has been behind the intent for more than 30 seconds.\n - `\"Unverified\"` means that it is not known what the pod runs.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Canary", "Current", "Overdue", "Unverified"},
@@ -1914,7 +1914,7 @@ func schema_pkg_apis_retained_v1alpha1_Proxy(ref common.ReferenceCallback) commo
 					},
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum of the output that the pod runs. It can be 15 seconds old.",
+							Description: "checksum is the content checksum of the configuration that the pod runs. It can be 15 seconds old.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1935,7 +1935,7 @@ func schema_pkg_apis_retained_v1alpha1_Proxy(ref common.ReferenceCallback) commo
 					},
 					"applyError": {
 						SchemaProps: spec.SchemaProps{
-							Description: "applyError says why the last attempt to apply an output to the pod failed.",
+							Description: "applyError says why the last attempt to apply a configuration to the pod failed.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1997,12 +1997,12 @@ func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) com
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Receipt is the stored proof that a pod's HAProxy worker ran an output.",
+				Description: "Receipt is the stored proof that a pod's HAProxy worker ran a configuration.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"pod": {
 						SchemaProps: spec.SchemaProps{
-							Description: "pod is the name of the pod that acknowledged the output.",
+							Description: "pod is the name of the pod that acknowledged the configuration.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2026,7 +2026,7 @@ func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) com
 					},
 					"mode": {
 						SchemaProps: spec.SchemaProps{
-							Description: "mode is how the output was applied, for example by a reload.\n\nPossible enum values:\n - `\"file_only\"` means that only files had to be written.\n - `\"noop\"` means that nothing had to change.\n - `\"reload\"` means that HAProxy was reloaded.\n - `\"runtime\"` means that HAProxy was updated through its runtime API.",
+							Description: "mode is how the configuration was applied, for example by a reload.\n\nPossible enum values:\n - `\"file_only\"` means that only files had to be written.\n - `\"noop\"` means that nothing had to change.\n - `\"reload\"` means that HAProxy was reloaded.\n - `\"runtime\"` means that HAProxy was updated through its runtime API.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2049,7 +2049,7 @@ func schema_pkg_apis_retained_v1alpha1_RecordedContent(ref common.ReferenceCallb
 				Properties: map[string]spec.Schema{
 					"checksum": {
 						SchemaProps: spec.SchemaProps{
-							Description: "checksum identifies the checkpoint that the content was taken from. It may differ from the record's output in its servers.",
+							Description: "checksum identifies the checkpoint that the content was taken from. It may differ from the record's configuration in its servers.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2115,7 +2115,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 					},
 					"diff": {
 						SchemaProps: spec.SchemaProps{
-							Description: "diff compares the output with the previous one.",
+							Description: "diff compares the configuration with the previous one.",
 							Ref:         ref(v1alpha1.RoutingDiff{}.OpenAPIModelName()),
 						},
 					},
@@ -2126,7 +2126,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "causes lists the objects that changed together with the output.",
+							Description: "causes lists the objects that changed together with the configuration.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2321,7 +2321,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state summarizes the conditions: Recoverable, Superseded, Pending, Unrecoverable, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that stored data was modified or is missing.\n - `\"Pending\"` means that the checkpoint is new, and is still being stored or verified. That may take the publish interval plus ten seconds.\n - `\"Recoverable\"` means that recovery would start replacement pods from the checkpoint.\n - `\"Superseded\"` means that the checkpoint is intact, but the fleet should run another output.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that no damage was found, but recovery could not use the checkpoint.",
+							Description: "state summarizes the conditions: Recoverable, Superseded, Pending, Unrecoverable, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that stored data was modified or is missing.\n - `\"Pending\"` means that the checkpoint is new, and is still being stored or verified. That may take the publish interval plus ten seconds.\n - `\"Recoverable\"` means that recovery would start replacement pods from the checkpoint.\n - `\"Superseded\"` means that the checkpoint is intact, but the fleet should run another configuration.\n - `\"Unknown\"` means that data needed to determine the state could not be read.\n - `\"Unrecoverable\"` means that no damage was found, but recovery could not use the checkpoint.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2376,7 +2376,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"planID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "planID identifies the output's plan, which describes the structure of the configuration. It is empty if the stored plan cannot be read.",
+							Description: "planID identifies the plan, which describes the structure of the configuration. It is empty if the stored plan cannot be read.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2402,7 +2402,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "blobs are the SHA-256 digests of content that the output needs but that is not stored in Kubernetes. A replacement pod can start only while a running pod or the original source still has this content.",
+							Description: "blobs are the SHA-256 digests of content that the configuration needs but that is not stored in Kubernetes. A replacement pod can start only while a running pod or the original source still has this content.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2496,7 +2496,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"receipt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "receipt is the stored proof that a pod's HAProxy worker ran the output. The pod may no longer exist.",
+							Description: "receipt is the stored proof that a pod's HAProxy worker ran the configuration. The pod may no longer exist.",
 							Ref:         ref(v1alpha1.Receipt{}.OpenAPIModelName()),
 						},
 					},
@@ -2507,7 +2507,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "pods are the pods that report this checksum in the status of the template's ordinary (non-checkpoint) HAProxyCfg.",
+							Description: "pods are the pods that report this checksum in the status of the template's current (non-checkpoint) HAProxyCfg.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3025,7 +3025,7 @@ func schema_pkg_apis_retained_v1alpha1_Routing(ref common.ReferenceCallback) com
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Routing counts what an output serves. It does not include handwritten sections of a template.",
+				Description: "Routing counts what a configuration serves. It does not include handwritten sections of a template.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"routes": {
@@ -3094,7 +3094,7 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "hosts lists up to 10 hosts or wildcards whose routes, certificates, listeners or Services changed. * stands for all hosts. Only the Ingress library reports them.",
+							Description: "hosts lists up to 10 hosts or wildcards whose routes, certificates, listeners or Services changed. * stands for all hosts. Only the built-in template reports them.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{

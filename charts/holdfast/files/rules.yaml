@@ -128,7 +128,7 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: A controller leads in {{ $labels.namespace }}, but the API server has no verdict on its work
+        summary: A controller leads in {{ $labels.namespace }}, but the API server reports no conditions for its fleet
         description: 'An outage of this fleet might cause no other alert. Check the API server, and run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnotmonitored
     - alert: HAProxyMostBackendsEmpty
@@ -182,7 +182,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The proxies in {{ $labels.namespace }} use the proven {{ $labels.resource }}
+        summary: The proxies in {{ $labels.namespace }} use the last known good {{ $labels.resource }}
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxytemplateheld
     - alert: HAProxyFleetPinned
@@ -206,7 +206,7 @@ spec:
         severity: warning
       annotations:
         summary: Replacement proxies in {{ $labels.namespace }} start from a retained checkpoint
-        description: Rendering has failed, and no new output has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
+        description: Rendering has failed, and no new configuration has reached all proxies since. Check the conditions of the HAProxyTemplateConfig and fix its inputs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedconfigurationactive
     # Also fires when the result has been unknown for that long.
     - alert: HAProxyRecoveryNotReady
@@ -218,7 +218,7 @@ spec:
         severity: critical
       annotations:
         summary: Replacement proxies in {{ $labels.namespace }} might not start if rendering failed now
-        description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n {{ $labels.namespace }}'
+        description: 'The dry run of recovery failed or has no result. For the cause and the fix, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
     # A fleet that keeps changing relies on deltas too, but also keeps storing checkpoints.
     - alert: HAProxyCheckpointNotStored
@@ -231,7 +231,7 @@ spec:
         severity: warning
       annotations:
         summary: The current configuration of {{ $labels.template_namespace }}/{{ $labels.template }} has no checkpoint
-        description: 'New proxies can start from its delta, but you cannot pause at it or roll back to it. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        description: 'New proxies can start from a stored difference, but you cannot pause at it or roll back to it. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycheckpointnotstored
     # Unlike HAProxyNotServing, this also covers new pods that never become Ready.
     - alert: HAProxyPodsRefuseOutput
@@ -339,7 +339,7 @@ spec:
         severity: warning
       annotations:
         summary: The change log cannot be written
-        description: Changes may go unrecorded. The log of the API server shows the cause, usually a quota or a missing RBAC permission. The fleets and the other views are not affected.
+        description: Changes may go unrecorded. The log of the API server shows the cause, usually a quota or a missing RBAC permission. The fleets and the rest of the aggregated API are not affected.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangelogfailing
     - alert: HAProxyChangeLogDamaged
       expr: max(holdfast_apiserver_change_log_problems) > 0
@@ -368,7 +368,7 @@ spec:
         severity: warning
       annotations:
         summary: The serving certificate of the aggregated API expires in {{ $value | printf "%.1f" }} days
-        description: Renewal is overdue. After the certificate expires, the views are unavailable and namespace deletion stalls. Recovery does not depend on it.
+        description: Renewal is overdue. After the certificate expires, the aggregated API is unavailable and namespace deletion stalls. Recovery does not depend on it.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyretainedviewcertificateexpires
     - alert: HAProxyFleetIdentityExpires
       expr: min by (namespace, pod) (holdfast_agent_identity_remaining_seconds or holdfast_controller_identity_remaining_seconds) / 86400 < 7

@@ -28,9 +28,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one
-          of three roles: the current output of a template, a render that HAProxy rejected, or a
-          checkpoint. A checkpoint is an output that a pod acknowledged and from which new pods can be
+          HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one of
+          three roles: the current configuration of a template, a render that HAProxy rejected, or a
+          checkpoint. A checkpoint is a configuration that a pod acknowledged and from which new pods can be
           started. It has spec.retainedPlan and the label haproxy-haptic.org/retained-for.
         properties:
           apiVersion:
@@ -86,8 +86,8 @@ spec:
             x-kubernetes-preserve-unknown-fields: true
           status:
             description: |-
-              status references the auxiliary files and lists the pods that run the configuration. On a
-              template's current output, it also references the checkpoints.
+              status references the auxiliary files and lists the pods that run the configuration. On a template's
+              current configuration, it also references the checkpoints.
             properties:
               auxiliaryFiles:
                 description: auxiliaryFiles references the objects that store the
@@ -377,8 +377,8 @@ spec:
                 type: integer
               retainedConfigs:
                 description: |-
-                  retainedConfigs references the committed checkpoints, newest first. It is used only on a
-                  template's current output.
+                  retainedConfigs references the committed checkpoints, newest first. It is used only on a template's
+                  current configuration.
                 items:
                   description: RetainedConfigReference references a checkpoint.
                   properties:

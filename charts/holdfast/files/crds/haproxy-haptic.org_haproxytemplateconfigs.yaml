@@ -35,9 +35,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration
-          from them, and which pods to deploy it to. Stored outputs and checkpoints are trusted only if
-          they belong to this object's UID.
+          HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration from
+          them, and which pods to deploy it to. Stored configurations and checkpoints are trusted only if they
+          belong to this object's UID.
         properties:
           apiVersion:
             description: |-
@@ -60,12 +60,12 @@ spec:
             description: spec defines the templates, their inputs and the target pods.
             properties:
               controller:
-                description: controller configures leader election and how outputs
+                description: controller configures leader election and how configurations
                   are stored.
                 properties:
                   configPublishing:
-                    description: configPublishing configures how outputs are stored
-                      in the cluster.
+                    description: configPublishing configures how configurations are
+                      stored in the cluster.
                     properties:
                       compressionThreshold:
                         description: |-
@@ -164,15 +164,14 @@ spec:
                         ? self.retryPeriod : ''2s'')'
                 type: object
               dataplane:
-                description: dataplane configures how outputs are deployed to the
-                  HAProxy pods.
+                description: dataplane configures how configurations are deployed
+                  to the HAProxy pods.
                 properties:
                   configPublishInterval:
                     description: |-
-                      configPublishInterval is the minimum time between two writes of the output to its
-                      HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
-                      wait. Defaults to 10s.
-                      It must be between 0s and 5m.
+                      configPublishInterval is the minimum time between two writes of the configuration to its HAProxyCfg.
+                      It is also the longest wait between two checkpoints, and in strict mode the fixed wait. Defaults to
+                      10s. It must be between 0s and 5m.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -253,9 +252,9 @@ spec:
               httpResources:
                 additionalProperties:
                   description: |-
-                    HTTPResource is a document that the controller fetches periodically. New content takes effect
-                    once an output rendered from it has passed HAProxy's configuration check. Until then, and while
-                    the document cannot be fetched, the last accepted content stays in use.
+                    HTTPResource is a document that the controller fetches periodically. New content takes effect once a
+                    configuration rendered from it has passed HAProxy's configuration check. Until then, and while the
+                    document cannot be fetched, the last accepted content stays in use.
                   properties:
                     acceptAfter:
                       description: |-
@@ -366,9 +365,9 @@ spec:
                 type: object
               ingress:
                 description: |-
-                  ingress serves Ingresses with the library that is built into the controller. "ingress: {}" is a
+                  ingress serves Ingresses with the template that is built into the controller. "ingress: {}" is a
                   working fleet. The spec's maps, files, snippets, watches and probes are added to those of the
-                  library, and must have other names. Set either this field or haproxyConfig.
+                  built-in template, and must have other names. Set either this field or haproxyConfig.
                 properties:
                   accessLog:
                     description: accessLog configures the log of requests.
@@ -1179,21 +1178,21 @@ spec:
                     type: boolean
                   maxRemovedPercent:
                     description: |-
-                      maxRemovedPercent is how far a changed template may lower the number of routes, of backends
-                      with servers, or of TLS names, compared with the proven template for the same objects.
-                      A template that removes more is refused. One removal is always allowed, unless it is the last.
-                      Only counts are compared, so renaming backends or map keys removes nothing. The default is 30.
-                      The limit does not apply in strict mode.
+                      maxRemovedPercent is how far a changed template may lower the number of routes, of backends with
+                      servers, or of TLS names, compared with the last known good template for the same objects. A
+                      template that removes more is refused. One removal is always allowed, unless it is the last. Only
+                      counts are compared, so renaming backends or map keys removes nothing. The default is 30. The limit
+                      does not apply in strict mode.
                     format: int32
                     maximum: 100
                     minimum: 0
                     type: integer
                   probes:
                     description: |-
-                      probes are requests that the canary pod sends to itself just before and just after it loads
-                      the output of a changed template. If a probe passes before and fails afterwards, the pod
-                      restores its previous configuration and the change is rejected. A probe that already failed
-                      before the change is ignored.
+                      probes are requests that the canary pod sends to itself just before and just after it loads the
+                      configuration from a changed template. If a probe passes before and fails afterwards, the pod
+                      restores its previous configuration and the change is rejected. A probe that already failed before
+                      the change is ignored.
                     items:
                       description: RolloutProbe is a request to a port of the canary
                         pod. It cannot be sent to any other address.
@@ -1433,13 +1432,14 @@ spec:
                 x-kubernetes-list-type: map
               library:
                 description: |-
-                  library identifies the leader's Ingress library, which the Ready condition is about. It is not
-                  set for a custom template.
+                  library identifies the leader's built-in template, which the Ready condition is about. It is not set
+                  for a custom template.
                 properties:
                   digest:
                     description: |-
-                      digest identifies what the library makes of the spec of observedGeneration. An upgrade that
-                      changes it is tested like an edit of the template. It is empty if the library refuses the spec.
+                      digest identifies what the built-in template makes of the spec of observedGeneration. An upgrade
+                      that changes it is tested like an edit of the template. It is empty if the built-in template refuses
+                      the spec.
                     type: string
                   release:
                     description: release is the version of the controller.
@@ -1453,8 +1453,8 @@ spec:
                 type: integer
               override:
                 description: |-
-                  override is set while the gate or the canary refuses a change that an operator may force. To
-                  force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition
+                  override is set while the removal check or the canary refuses a change that an operator may force.
+                  To force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition
                   says what would be lost.
                 maxLength: 128
                 pattern: ^[0-9a-f,-]*$
