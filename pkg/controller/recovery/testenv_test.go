@@ -264,23 +264,6 @@ func (e *testEnv) callOrder() []string {
 	return slices.Clone(e.order)
 }
 
-// entries returns a one-line summary of the latest report for each pod.
-func (e *testEnv) entries() map[string]string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	out := map[string]string{}
-	for _, r := range e.reports {
-		line := r.Entry.Mode
-		if r.Receipt {
-			line += " receipt"
-		}
-		if r.Entry.LastError != "" {
-			line += ": " + r.Entry.LastError
-		}
-		out[r.Pod.Name] = line
-	}
-	return out
-}
 
 // runningFleet is a Fleet whose Run method is running.
 type runningFleet struct {

@@ -146,8 +146,8 @@ func (h hostile) annotations(limit int) map[string]string {
 	for range h.IntN(limit + 1) {
 		choice := annotationChoices[h.IntN(len(annotationChoices))]
 		value := h.oneOf(choice.values)
-		if strings.Contains(value, padding) {
-			value = strings.Replace(value, padding, h.nearLimit("a")[1:], 1)
+		if before, after, isPadded := strings.Cut(value, padding); isPadded {
+			value = before + h.nearLimit("a")[1:] + after
 		}
 		if h.IntN(6) == 0 {
 			// In these patterns, @ is a placeholder for the value.

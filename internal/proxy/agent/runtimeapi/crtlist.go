@@ -29,11 +29,6 @@ const maxCRTListBytes = haproxy.MaxResponseBytes / 2
 // crtListLine is a line as HAProxy reports it, with single spaces between its words.
 type crtListLine string
 
-func (l crtListLine) certificate() string {
-	path, _, _ := strings.Cut(string(l), " ")
-	return path
-}
-
 // selectsHost is false for a negative filter, which affects only its own line.
 func selectsHost(filter string) bool { return filter[0] != '!' }
 
