@@ -194,6 +194,9 @@ func (h *history) toggle(part string) {
 
 func (h *history) newObject(part string) historyObject {
 	namespace, kind, _ := strings.Cut(part, " ")
+	// A wildcard that comes first reserves the names below it. One that comes after the victim is refused for good.
+	reserves := func(hostname string) bool { return hostname == "*.victim.example" && h.holder != theVictim }
+
 	switch {
 	case part == "gateway":
 		return historyObject{Unstructured: h.gateway()}
@@ -203,7 +206,8 @@ func (h *history) newObject(part string) historyObject {
 		return historyObject{Unstructured: h.victimRoute()}
 	case kind == "ListenerSet":
 		hostname := h.oneOf(siteHost, "*.victim.example")
-		return historyObject{Unstructured: h.listenerSet(namespace, hostname, h.oneOf(httpsListener, httpsListener, tlsListener)), competes: h.victimHasSet && hostname == siteHost}
+		set := h.listenerSet(namespace, hostname, h.oneOf(httpsListener, httpsListener, tlsListener))
+		return historyObject{Unstructured: set, competes: h.victimHasSet && hostname == siteHost || reserves(hostname)}
 	case part == "guest":
 		return historyObject{Unstructured: h.route(h.gatewayNamespace, "security", "", siteHost, "/security.txt"), competes: true}
 	case part == "error page":
@@ -213,7 +217,7 @@ func (h *history) newObject(part string) historyObject {
 		ingress := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "site"}}
 		ingress.Spec.IngressClassName = &class
 		ingress.Spec.Rules = []networkingv1.IngressRule{rule(host, path("/", networkingv1.PathTypePrefix, "ingress"))}
-		return historyObject{Unstructured: toUnstructured(ingress), competes: host == siteHost}
+		return historyObject{Unstructured: toUnstructured(ingress), competes: host == siteHost || reserves(host)}
 	}
 
 	hostname := h.oneOf("", "", "*.victim.example", siteHost)
@@ -227,7 +231,7 @@ func (h *history) newObject(part string) historyObject {
 	if h.IntN(2) == 0 {
 		attachToSet(route, h.oneOf(namespace, namespace, victimNamespace))
 	}
-	return historyObject{Unstructured: route, competes: h.admission == "All" && (hostname == siteHost || namesListener)}
+	return historyObject{Unstructured: route, competes: h.admission == "All" && (hostname == siteHost || namesListener || reserves(hostname))}
 }
 
 func (h *history) victimRoute() *unstructured.Unstructured {
@@ -329,7 +333,8 @@ func (h *history) updateHolder() {
 	case h.holder == theVictim && !h.victimOwns() && hasCompetingRoute:
 		h.holder = somebodyElse
 	case h.holder == theVictim && (victimKeeps || guestKeeps):
-	case hasCompetitor, h.holder == somebodyElse && hasOthers:
+	// The victim's objects stay refused until they are recreated.
+	case hasCompetitor, h.holder == somebodyElse && (hasOthers || h.has("victim") || h.has("set")):
 		h.holder = somebodyElse
 	case h.hasListeners() && (h.has("victim") || h.has("set")):
 		h.holder = theVictim
