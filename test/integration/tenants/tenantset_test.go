@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -114,11 +115,20 @@ func (s *tenantSet) check() {
 		return
 	}
 	want := maps.Clone(s.victim.responses)
-	for _, host := range s.takenFromWildcard() {
-		isTaken := func(url, _ string) bool { return strings.Contains(url, "//"+host+"/") }
-		maps.DeleteFunc(want, isTaken)
-		maps.DeleteFunc(s.responses, isTaken)
+	taken := s.takenFromWildcard()
+	// A catch-all loses its certificate, and is told so, if too many foreign hosts are below it.
+	lostCertificate := len(taken) > 0 && slices.ContainsFunc(s.output.Problems, func(p model.Problem) bool {
+		return p.Namespace == victimNamespace && strings.Contains(p.String(), "certificate for *.apps.victim.example is not served")
+	})
+	isLost := func(url, _ string) bool {
+		if lostCertificate && strings.HasPrefix(url, "https://") && strings.Contains(url, ".apps.victim.example/") {
+			return true
+		}
+		return slices.ContainsFunc(taken, func(host string) bool { return strings.Contains(url, "//"+host+"/") })
 	}
+	maps.DeleteFunc(want, isLost)
+	maps.DeleteFunc(s.responses, isLost)
+
 	if diff := cmp.Diff(want, s.responses); diff != "" {
 		s.failure = "the victim's responses changed (-alone +with others):\n" + diff
 		return
