@@ -76,17 +76,19 @@ func documentedRules(t *testing.T) sets.Set[string] {
 func TestRequestRules_DocumentedExamplesWork(t *testing.T) {
 	const listed, other = "192.0.2.7", "198.51.100.7"
 	type request struct {
+		// target starts with the method, unless that is GET.
 		visitor, target string
 		want            int
 	}
 	requests := map[string][]request{
 		denyGit: {{other, "/.git/config", 403}, {other, "/%2egit/config", 403}, {other, "//x/../.git", 403}, {other, "/git", 200}},
-		"http-request deny if { req.fhdr(User-Agent) -i -m reg 'badbot' }": {{other, "/BadBot", 403}, {other, "/", 200}},
 		"http-request deny if { src 192.0.2.0/24 }":                        {{listed, "/", 403}, {other, "/", 200}},
 		"http-request deny unless { src 192.0.2.0/24 }":                    {{listed, "/", 200}, {other, "/", 403}},
 		"http-request deny if { path,url_dec -m beg /@fs }":                {{other, "/@fs/a", 403}, {other, "//%40fs/a", 403}, {other, "/%40fs/%", 400}, {other, "/fs", 200}},
 		"http-request deny if { path_dir .env }":                           {{other, "/.env", 403}, {other, "/a/.env/.", 403}, {other, "/%2eenv%2f.", 403}, {other, "/a.env", 200}},
 		"http-request deny if { var(txn.pathq),field(1,?) -i -m sub %2F }": {{other, "/a%2fb", 403}, {other, "/a/b?c=%2F", 200}, {other, "/a/b", 200}},
+
+		"http-request deny if { var(txn.host) -m str shop.example } !{ method GET HEAD }": {{other, "DELETE /", 403}, {other, "/", 200}},
 	}
 	if documented := documentedRules(t); !documented.Equal(sets.KeySet(requests)) {
 		t.Fatalf("these rules are either not documented or not tested: %q", sets.List(documented.SymmetricDifference(sets.KeySet(requests))))
@@ -99,13 +101,20 @@ func TestRequestRules_DocumentedExamplesWork(t *testing.T) {
 		balanced := serveOnTCP(t, objects, withRules(t, rules, behindBalancer))
 		for _, r := range requests {
 			forged := "X-Forwarded-For: " + map[string]string{listed: other, other: listed}[r.visitor]
-			agent := "User-Agent: client" + r.target
-			if got := getFrom(t, balancer, balanced, r.target, forged+", "+r.visitor, agent).status; got != r.want {
+			line := r.target + " HTTP/1.1"
+			if strings.HasPrefix(line, "/") {
+				line = "GET " + line
+			}
+
+			connection := dialTCP(t, balancer, balanced)
+			got := exchange(t, connection, line, "Host: shop.example", forged+", "+r.visitor).status
+			_ = connection.Close()
+			if got != r.want {
 				t.Errorf("%s: %+v through a load balancer: status = %d", rules, r, got)
 			}
 
-			connection := dialTCP(t, "", direct)
-			got := exchange(t, connection, "PROXY TCP4 "+r.visitor+" 127.0.0.1 50000 80", "GET "+r.target+" HTTP/1.1", "Host: shop.example", forged, agent).status
+			connection = dialTCP(t, "", direct)
+			got = exchange(t, connection, "PROXY TCP4 "+r.visitor+" 127.0.0.1 50000 80", line, "Host: shop.example", forged).status
 			_ = connection.Close()
 			if got != r.want {
 				t.Errorf("%s: %+v: status = %d", rules, r, got)

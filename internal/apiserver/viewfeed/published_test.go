@@ -284,7 +284,7 @@ func TestPublished_KeepsPreviousSetWhileReplacementIsIncomplete(t *testing.T) {
 		p.put(p.fixture.ordinary)
 		p.expectPublished("False ObjectMissing: no longer present", contentID+"2")
 		p.remove(p.fixture.ordinary)
-		p.expectPublished("False ObjectMissing: ordinary HAProxyCfg", contentID+"2")
+		p.expectPublished("False ObjectMissing: current HAProxyCfg", contentID+"2")
 	})
 }
 
@@ -318,7 +318,7 @@ func TestPublished_RecreatedTemplateHasNoHistory(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		p.publish(contentID, "a web\n")
 		p.put(altered(p.fixture.template, func(o *unstructured.Unstructured) { o.SetUID("other") }))
-		p.expectPublished("Unknown ObjectMissing: ordinary HAProxyCfg", "none")
+		p.expectPublished("Unknown ObjectMissing: current HAProxyCfg", "none")
 	})
 }
 
