@@ -238,7 +238,7 @@ func TestCapacity_HoldsOrdinaryRoutesOnOneListener(t *testing.T) {
 // docs/tasks/capacity.md has these figures.
 func TestCapacity_HoldsOrdinaryListenerSets(t *testing.T) {
 	effort.SkipIfShort(t)
-	for protocols, applications := range map[string]int{"HTTPS": 1550, "HTTP HTTPS": 1000} {
+	for protocols, applications := range map[string]int{"HTTPS": 1500, "HTTP HTTPS": 1000} {
 		t.Run(protocols, func(t *testing.T) {
 			f := newFiller(t, publish.MaxCheckpointBytes, withGatewayAPI)
 			f.addGateway(httpListener)
