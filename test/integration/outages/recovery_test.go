@@ -191,7 +191,8 @@ func (c *cluster) checkAppliedIntent(ctx context.Context, proxy *corev1.Pod) err
 	if err != nil {
 		return err
 	}
-	applies := slices.DeleteFunc(strings.Split(string(log), "\n"), func(line string) bool { return !strings.Contains(line, `"Applied configuration"`) })
+	// The rest of the message differs between releases.
+	applies := slices.DeleteFunc(strings.Split(string(log), "\n"), func(line string) bool { return !strings.Contains(line, `"Applied `) })
 	plan := intent.Status.Intent.PlanID
 	if len(applies) == 0 || slices.ContainsFunc(applies, func(line string) bool { return !strings.Contains(line, plan) }) {
 		return fmt.Errorf("%s logged the applies %q, want only plan %s", proxy.Name, applies, plan)
