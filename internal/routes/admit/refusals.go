@@ -135,6 +135,13 @@ func (h *Hosts) earlierObstacle(m *Member, host string) string {
 	return h.served.Refused[m.attemptAt(host)]
 }
 
+// onlyOperatorRemoves reports whether an obstacle is the claimed host itself, or a name below it. A wildcard above must not
+// replace such an obstacle in a refusal, because tenants can turn it into a catch-all, which would end the refusal.
+func (h *Hosts) onlyOperatorRemoves(obstacle string, c claim) bool {
+	isBelow := obstacle != "" && model.Covers(c.Claim(), obstacle)
+	return obstacle == c.Claim() || isBelow && h.namesExclusiveWildcard(c) && !h.isArranged(obstacle)
+}
+
 // refusals returns model.Owners.Refused, given the owners of this output.
 //
 // The entry of a rendered rule is part of its parse.Cost. Pending revisions are not charged, so the limits of their
@@ -154,7 +161,12 @@ func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[m
 			continue // an error page must get its host back
 		}
 
-		if !c.isRendered && h.earlierObstacle(c.member, host) == "" {
+		earlier := h.earlierObstacle(c.member, host)
+		if name != host && h.onlyOperatorRemoves(earlier, c) {
+			name = earlier
+		}
+
+		if !c.isRendered && earlier == "" {
 			bytes := entryBytes + len(host) + len(name)
 			fits := pendingBytes+bytes <= maxPendingHostBytes && bytesByNamespace[c.member.Namespace]+bytes <= maxNamespacePendingHostBytes
 			if !c.member.Held || !fits {
