@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -98,6 +99,10 @@ func (h hostile) gatewayObjects() (out []*unstructured.Unstructured) {
 				o.SetAnnotations(h.annotations(2))
 			}
 			h.corrupt(o.Object["spec"], []int{10, 40, 1000}[h.IntN(3)])
+			// Without a namespace, the set would extend the tenant's own Gateway. See gatewaySpec.
+			if parent, ok := o.Object["spec"].(map[string]any)["parentRef"].(map[string]any); ok && cmp.Or(parent["namespace"], any("")) == "" {
+				parent["namespace"] = operatorNamespace
+			}
 			out = append(out, o)
 		}
 	}
