@@ -607,3 +607,10 @@ func TestPreview_NotesHeadersThatBecomeTrusted(t *testing.T) {
 		}
 	}
 }
+
+func TestPreview_FilesSayThatOtherOwnersAreUnknown(t *testing.T) {
+	_, report := previewSummary(t, tlsIngress, "-f", "-")
+	if want := "whether objects outside the files own these hosts"; !slices.Contains(report.NotChecked, want) {
+		t.Errorf("not checked: %q, want also %q", report.NotChecked, want)
+	}
+}

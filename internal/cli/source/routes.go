@@ -33,7 +33,7 @@ func (c *Cluster) Served(ctx context.Context) (*Report, error) {
 
 	report.Served, err = listViews[views.ServedRoute](ctx, c, RouteViews)
 	if apierrors.IsForbidden(err) {
-		return nil, fmt.Errorf("%w; with the retained-auditor role, pass -n with the fleet's namespace instead", err)
+		return nil, fmt.Errorf("%w; pass -n with your own namespace or, with the retained-auditor role, with the fleet's", err)
 	}
 	if err != nil {
 		return c.fallBackToStored(ctx, nil, err)

@@ -114,7 +114,7 @@ func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
 	case late:
 		return fleetstatus.False(fleetstatus.ReasonChangeWaiting, "a change has waited for more than %s", fleetstatus.Deadline)
 	case s.Deployed == nil:
-		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the new leader has not deployed a configuration yet")
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the leader has not deployed a configuration in this term yet")
 	}
 	return fleetstatus.True(fleetstatus.ReasonAsExpected, "the leader deploys changes")
 }

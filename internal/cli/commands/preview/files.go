@@ -35,6 +35,7 @@ func ReadFiles(f *source.Files) (*Input, error) {
 
 	// Files show only a part of a cluster, so any Service or Secret that they lack may still exist.
 	r.in.IsUnknown = func(model.Object) bool { return true }
+	r.in.IsFromFiles = true
 	r.Add = r.addTyped
 	r.Relevant = mentionsPreviewedKind
 	if err := r.ReadPaths(f.Paths, f.Stdin, manifests.OpenTree); err != nil {

@@ -37,6 +37,8 @@ type Input struct {
 	Workloads  []*Workload
 	// IsUnknown reports whether a Service or Secret that is not listed above may exist anyway.
 	IsUnknown func(model.Object) bool
+	// IsFromFiles means that the cluster may have further Ingresses.
+	IsFromFiles bool
 	// Unread describes the inputs that exist but could not be read.
 	Unread []string
 }
@@ -126,6 +128,10 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 			Values:            &v1alpha1.IngressConfig{},
 		},
 	}
+	if in.IsFromFiles {
+		p.notChecked("whether objects outside the files own these hosts")
+	}
+
 	for _, i := range p.ingresses {
 		p.resultOf(i) // creates the result, so that an Ingress without findings is reported too
 	}
