@@ -224,6 +224,8 @@ func (r *commandsRun) measureRow(ctx context.Context, pass string, row commandRo
 
 	var earlier commandCost
 	if r.commands.earlier != "" {
+		// A plugin with another built-in template does the same work, but its result is NotChecked.
+		row.exitCodes = append(slices.Clone(row.exitCodes), 2)
 		if earlier, err = r.costOf(ctx, r.commands.earlier, row); err != nil {
 			return err
 		}
