@@ -151,7 +151,7 @@ func (h hostile) shortHosts() *networkingv1.Ingress {
 }
 
 // listMap matches the maps of regular expressions. HAProxy keeps all others in trees.
-var listMap = regexp.MustCompile(`regex|expressions|subjects`)
+var listMap = regexp.MustCompile(`regex|expressions|subjects|protected-matches`)
 
 // checkLimits checks that the output is within HAProxy's limits, and that no long path has lost its protection.
 func (s *tenantSet) checkLimits(p *proxy) {
