@@ -264,7 +264,6 @@ func (e *testEnv) callOrder() []string {
 	return slices.Clone(e.order)
 }
 
-
 // runningFleet is a Fleet whose Run method is running.
 type runningFleet struct {
 	*fleet.Fleet
