@@ -108,8 +108,10 @@ func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
 		object("v1", "Service", "idle", "spec: {selector: {app: idle}}") +
 		object("v1", "Endpoints", "web", "subsets: [{addresses: [{ip: 192.0.2.1}]}]") +
 		object("bitnami.com/v1alpha1", "SealedSecret", "users", "spec: {encryptedData: {auth: sealed}}") +
-		object("helm.toolkit.fluxcd.io/v2", "HelmRelease", "shop", "spec: {values: {by: helm}}") +
-		object("kustomize.toolkit.fluxcd.io/v1", "Kustomization", "shop", "spec: {path: flux}") +
+		object("helm.toolkit.fluxcd.io/v2", "HelmRelease", "shop", "spec: {values: {by: helm}, valuesFrom: [{kind: ConfigMap, name: values}]}") +
+		object("v1", "ConfigMap", "values", "data: {values.yaml: 'replicas: 1'}") +
+		object("v1", "Secret", "variables", "stringData: {host: x.example}") +
+		object("kustomize.toolkit.fluxcd.io/v1", "Kustomization", "shop", "spec: {path: flux, postBuild: {substituteFrom: [{kind: Secret, name: variables}]}}") +
 		object("argoproj.io/v1alpha1", "Application", "shop", "spec: {project: argo}") +
 		"---\n{kind: Kustomization, resources: [a.yaml]}\n"
 
@@ -131,6 +133,8 @@ func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
 		{"endpoints", "192.0.2.1", "192.0.2.2", 1, "Ingress a/a:\n  * Endpoints a/web: changed"},
 		{"HelmRelease", "by: helm", "by: hunter2", 2, "HelmRelease a/shop generates; pass the rendered output"},
 		{"Kustomization of Flux", "path: flux", "path: x", 2, "Kustomization a/shop generates"},
+		{"values of a HelmRelease", "replicas: 1", "replicas: 2", 2, "HelmRelease a/shop generates"},
+		{"variables of a Kustomization", "{host: x.example}", "{host: hunter2}", 2, "Kustomization a/shop generates"},
 		{"Application", "project: argo", "project: x", 2, "Application a/shop generates"},
 		{"Kustomization", "[a.yaml]", "[]", 2, "pass the rendered output"},
 		{"unknown field", "rules:", "rule:", 4, "Ingress a/a is invalid: unknown field spec.rule;"},
@@ -142,6 +146,23 @@ func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
 		})
 	}
 
+	t.Run("one of two manifests of a Secret", func(t *testing.T) {
+		both := site + object("v1", "Secret", "users", "stringData: {auth: staging}")
+		expectLocalDiff(t, both, both, 0, "NoChange")
+		expectLocalDiff(t, both, strings.Replace(both, "auth: hunter2", "auth: ''", 1), 1, "Secret a/users: changed")
+	})
+	t.Run("Secret without a namespace", func(t *testing.T) {
+		expectLocalDiff(t, site, site+"---\n{apiVersion: v1, kind: Secret, metadata: {name: users}}", 0, "Set --default-namespace")
+	})
+	for _, tc := range []struct{ name, old, new, text string }{
+		{"misspelled kind", "kind: Ingress", "kind: ingress", "ingress a/hidden, because networking.k8s.io/v1 has no such kind"},
+		{"no kind", "kind: Ingress", "Kind: Ingress", "which has no kind"},
+		{"no metadata", "metadata:", "Metadata:", "which has no metadata"},
+	} {
+		t.Run("new Ingress with "+tc.name, func(t *testing.T) {
+			expectLocalDiff(t, site, site+"---\n"+strings.Replace(hiddenIngress, tc.old, tc.new, 1), 2, tc.text)
+		})
+	}
 	t.Run("removed pin", func(t *testing.T) {
 		template := customTemplate("", "")
 		expectLocalDiff(t, strings.Replace(template, "edge", "edge, annotations: {haproxy-haptic.org/pin: old}", 1), template, 2, "would resume the fleet")

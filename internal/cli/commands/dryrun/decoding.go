@@ -21,6 +21,7 @@ import (
 )
 
 // checkFields reports the manifests of watched kinds that kubectl apply would refuse for an unknown field or a wrong type.
+// An unknown kind is only not checked, because a newer cluster may have it.
 func (r *run) checkFields() {
 	scheme := runtime.NewScheme()
 	utilruntime.Must(new(runtime.NewSchemeBuilder(corev1.AddToScheme, networkingv1.AddToScheme, gatewayv1.Install)).AddToScheme(scheme))
@@ -30,6 +31,9 @@ func (r *run) checkFields() {
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
 		typed, err := scheme.New(id.GroupVersionKind)
+		if err != nil && scheme.IsVersionRegistered(id.GroupVersion()) && !equality.Semantic.DeepEqual(base[id], o) {
+			r.report.Skip("%s, because %s has no such kind in this release", id, id.GroupVersion())
+		}
 		if err != nil || !watched.Has(id.Kind) {
 			continue
 		}

@@ -23,8 +23,8 @@ import (
 // compareDependencies reports the edit of each such object as a change of its users.
 func (r *run) compareDependencies(before, after *rendering) {
 	users := r.usersOfDependencies(after)
-	base := byID(r.Base.Objects)
-	files := byID(r.Files.Objects)
+	base := r.Base.contents()
+	files := r.Files.contents()
 
 	lines := map[model.Object]sets.Set[string]{} // by user
 	for _, o := range slices.Concat(r.Base.Objects, r.Files.Objects) {
@@ -43,7 +43,7 @@ func (r *run) compareDependencies(before, after *rendering) {
 		case id.Kind == "EndpointSlice" && r.Cluster != nil && before.objects[id] != nil: // strict mode has rendered it
 		case base[id] == nil:
 			edit = "is new or may have changed, because --base does not have it"
-		case r.Base.digests[base[id]] != r.Files.digests[files[id]] || dependencyOf(base[id]) != dependencyOf(files[id]):
+		case !slices.Equal(base[id], files[id]):
 			edit = "changed; its content is not checked"
 		}
 		if edit == "" {
@@ -64,6 +64,22 @@ func (r *run) compareDependencies(before, after *rendering) {
 			}
 		}
 	}
+}
+
+// manifestContent is what one manifest gives to a dependency.
+type manifestContent struct {
+	dependency model.Object
+	digest     digest
+}
+
+// contents returns the different manifests of each object, because any of them may be the one that is applied.
+func (m Manifests) contents() map[objectID][]manifestContent {
+	all := map[objectID][]manifestContent{}
+	for _, o := range m.Objects {
+		id := idOf(o)
+		all[id] = slices.Compact(append(all[id], manifestContent{dependencyOf(o), m.digests[o]}))
+	}
+	return all
 }
 
 // usersOfDependencies returns the fleet's objects that use each Service, Secret and ConfigMap. The zero Object is the template.

@@ -11,11 +11,13 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/manifests"
 	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
 // Manifests are the objects of some files, in their order.
@@ -73,8 +75,12 @@ var namesOtherFiles = regexp.MustCompile(`"(patches\w*|replacements|(configMap|s
 func ReadManifests(f *source.Files) (Manifests, error) {
 	m := Manifests{digests: map[*object]digest{}, generators: map[digest]string{}}
 	r := &manifests.Reader{Budget: manifests.NewBudget(), Relevant: mayMentionKind}
+	readers := map[model.Object]string{} // the names of the generators, by their results of valueSourcesOf
 	r.Add = func(o manifests.Object) error {
 		if o.Kind == "" && !generatorFile.MatchString(o.Where) {
+			if lacksOnlyKind(o.JSON) {
+				r.Unread = append(r.Unread, o.Where+", which has no kind")
+			}
 			return nil
 		}
 
@@ -89,11 +95,18 @@ func ReadManifests(f *source.Files) (Manifests, error) {
 			}
 
 			m.generators[digestOf(decoded.Object)] = name
+			for _, values := range valueSourcesOf(o.JSON) {
+				readers[values] = name
+			}
+
 			if decoded.Object["spec"] == nil && namesOtherFiles.Match(o.JSON) {
 				r.Unread = append(r.Unread, fmt.Sprintf("the objects that %s generates from other files; pass the rendered output instead", display.Printable(name)))
 			}
 		}
 		if o.Kind == "" || decoded.Object["metadata"] == nil { // for example a kubeconfig, which no template may read
+			if o.APIVersion != "" && mayBeInput(decoded) {
+				r.Unread = append(r.Unread, o.Where+", which has no metadata")
+			}
 			return nil
 		}
 
@@ -113,7 +126,34 @@ func ReadManifests(f *source.Files) (Manifests, error) {
 	}
 	err := r.ReadPaths(f.Paths, f.Stdin, manifests.OpenCheckout)
 	m.Unread = r.Unread
+
+	// An edit of a generator's values counts as an edit of the generator.
+	for o, content := range m.digests {
+		values := dependencyOf(o)
+		if name := readers[model.Object{Kind: values.Kind, Name: values.Name}]; name != "" {
+			m.generators[digestOf(map[string]any{values.String(): content})] = name
+		}
+	}
 	return m, err
+}
+
+// lacksOnlyKind reports whether a document without a kind otherwise looks like a Kubernetes object.
+func lacksOnlyKind(document []byte) bool {
+	var head metav1.PartialObjectMetadata
+	return json.Unmarshal(document, &head) == nil && head.APIVersion != "" && head.Name != ""
+}
+
+// valueSourcesOf returns the ConfigMaps and Secrets from which a HelmRelease or a Kustomization of Flux reads values.
+// They have no namespace, because manifests may omit it.
+func valueSourcesOf(generator []byte) []model.Object {
+	var fields struct {
+		Spec struct {
+			ValuesFrom []model.Object
+			PostBuild  struct{ SubstituteFrom []model.Object }
+		}
+	}
+	_ = json.Unmarshal(generator, &fields) // a field of another type names nothing
+	return append(fields.Spec.ValuesFrom, fields.Spec.PostBuild.SubstituteFrom...)
 }
 
 // mentionsTemplate matches the manifest of a template.

@@ -211,11 +211,16 @@ func (r *run) setNamespaces() {
 			o.SetNamespace("")
 		case o.GetNamespace() == "":
 			o.SetNamespace(namespace)
-			if r.DefaultNamespace == "" && render.TraitsOf(o).Role != model.RoleOther {
+			if r.DefaultNamespace == "" && mayBeInput(o) {
 				r.report.assume("Manifests without a namespace belong to %s. Set --default-namespace if they do not.", namespace)
 			}
 		}
 	}
+}
+
+// mayBeInput reports whether the built-in template uses objects of this kind.
+func mayBeInput(o *object) bool {
+	return render.TraitsOf(o).Role != model.RoleOther || dependencyOf(o).Kind != ""
 }
 
 // noteConflictingFiles reports the objects that have different manifests. The last one is rendered, but another may be applied.
