@@ -58,7 +58,7 @@ func TestDiffManifests_GatewayAPI(t *testing.T) {
 		"mistyped parent":   {site, edited("name: public}]", "name: typo}]"), 4, "the route's Gateway does not exist"},
 		"parent of a mesh":  {site, edited("name: public}]", "name: public, kind: Service}]"), 1, "not meant for this fleet: HTTPRoute a/site."},
 		"listener's Secret": {site, site + "---\n{apiVersion: v1, kind: Secret, metadata: {namespace: edge, name: tls}}", 1, "HTTPRoute a/site:\n  * Secret edge/tls: "},
-		"quoted port":       {site, edited("web, port: 80", "web, port: '80'"), 4, "port has unexpected type string"},
+		"quoted port":       {site, edited("web, port: 80", "web, port: '80'"), 4, "field spec.rules.backendRefs.port has unexpected type string"},
 		"unknown field":     {site, edited("annotations: {nginx", "annotation: {nginx"), 4, "unknown field metadata.annotation;"},
 		"Gateway of Istio":  {site, site + "---\n{apiVersion: networking.istio.io/v1, kind: Gateway, metadata: {name: mesh}}", 0, "NoChange"},
 	} {

@@ -103,8 +103,6 @@ func newStatusCommand(o *options) *cobra.Command {
 
 // watchStatus prints the status of a cluster until it is interrupted. The last status decides the exit code.
 // Before the first one, the health is unknown.
-//
-// If it is interrupted before its first status, the code is 0, so scripts should not use it.
 func watchStatus(ctx context.Context, o *options) error {
 	if o.fromFiles() {
 		return errors.New("--watch cannot be used with -f")

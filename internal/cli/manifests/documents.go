@@ -145,6 +145,9 @@ func isBlank(document []byte) bool {
 	return true
 }
 
+// embeddedType matches the names of Go types that the decoder puts into the path of a field, as in backendRefs.BackendRef.port.
+var embeddedType = regexp.MustCompile(`\b[A-Z]\w*\.`)
+
 // DecodeError describes a JSON decoding error without quoting the input, which may be secret.
 func DecodeError(err error) error {
 	var wrongType *json.UnmarshalTypeError
@@ -159,7 +162,7 @@ func DecodeError(err error) error {
 		if wrongType.Field == "metadata.annotations" && (is == "bool" || is == "number") {
 			return fmt.Errorf("an annotation is a %s, and must be a quoted string", is)
 		}
-		return fmt.Errorf("field %s has unexpected type %s", wrongType.Field, is)
+		return fmt.Errorf("field %s has unexpected type %s", embeddedType.ReplaceAllString(wrongType.Field, ""), is)
 	case errors.As(err, &syntax):
 		return fmt.Errorf("syntax error at byte %d", syntax.Offset)
 	case errors.As(err, &encoding):
