@@ -416,7 +416,7 @@ func TestBackendTLS_DryRun(t *testing.T) {
 			parts             []string
 		}{
 			{name: "unchanged", files: policy("shop", served), want: dryrun.NoChange},
-			{name: "new", files: policy("blog", served), want: dryrun.Changes, parts: []string{"HTTPRoute blog/web", "BackendTLSPolicy: (none) -> verified", noFleetChange}},
+			{name: "new", files: policy("blog", served), want: dryrun.Changes, parts: []string{"HTTPRoute blog/web", "BackendTLSPolicy: (none) -> set", noFleetChange}},
 			{name: "other CA", files: policy("shop", tlsPolicySpec("ConfigMap/next")), want: dryrun.Changes, parts: []string{"BackendTLSPolicy: changed", noFleetChange}},
 			{name: "options", files: policy("shop", served+", options: {a.b/c: d}"), want: dryrun.WouldFail, parts: []string{"spec.options is not supported"}},
 			{name: "CA without a base", files: manifestOf("ConfigMap", "shop/ca", "", ""), want: dryrun.Changes, parts: []string{"HTTPRoute shop/web:\n  * ConfigMap shop/ca: ", noFleetChange}},

@@ -98,7 +98,7 @@ func TestBackendTLS_RollbackAndResume(t *testing.T) {
 		blogs := s.verifyWeb("blog")
 		var text strings.Builder
 		s.must(dryrun.PrintPending(t.Context(), &text, s.directCluster(), namespace, tplName))
-		expectPreview(t, text.String(), "BackendTLSPolicy: (none) -> verified, on blog.example")
+		expectPreview(t, text.String(), "BackendTLSPolicy: (none) -> set, on blog.example")
 
 		s.resume()
 		s.within(time.Minute, "the CA is replaced", verifiesWith("shop", next))

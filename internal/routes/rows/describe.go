@@ -373,7 +373,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 
 	backend, verification, isVerified := strings.Cut(route.Backend, verifiedSuffix)
 	if isVerified {
-		r.Settings.Add(VerificationSetting, "verified", verification)
+		r.Settings.Add(VerificationSetting, "set", verification)
 	}
 
 	switch {
