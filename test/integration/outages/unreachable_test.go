@@ -4,6 +4,7 @@ package outages
 
 import (
 	"context"
+	"crypto/x509"
 	"flag"
 	"fmt"
 	"net"
@@ -43,10 +44,13 @@ const (
 	// last request or the last leader.
 	showLimit, repairLimit, forgetLimit = 45 * time.Second, 30 * time.Second, 90 * time.Second
 
+	// A certificate with expiringLifetime outlasts the start of a pause. A view shows its expiry within expiryLimit.
+	expiringLifetime, expiryLimit = time.Minute, 30 * time.Second
+
 	connectionFailed, backendTLSFailed = "Unavailable ConnectionFailed", "Unavailable BackendTLSFailed"
 )
 
-// Services get a wrong port, and policies a wrong CA and a wrong hostname.
+// Services get a wrong port, policies get a wrong CA and a wrong hostname, and a certificate expires.
 func unreachablePods(s *scenario) (repair func()) {
 	s.enableBackendTLS()
 	ca := certificates.NewAuthority(s.t, "ca")
@@ -100,14 +104,26 @@ func unreachablePods(s *scenario) (repair func()) {
 	setHostname(verifiedName)
 	s.awaitStates("the repairs show", repairLimit, "Served", "port", "httproute:ca", "httproute:name")
 
-	// 4. The fleet is paused.
+	// 4. The fleet is paused, and a certificate expires.
+	expiring := s.newHTTPSSite(tenant, "expiring")
+	expiry := time.Now().Add(expiringLifetime)
+	certificate, key := s.authority.Issue(expiring.host(), func(c *x509.Certificate) { c.NotAfter = expiry })
+	s.putSecret(tenant, expiring.secret, certificate, key)
+	s.put(ingresses, expiring.manifest())
+	s.await("the expiring certificate is served", s.served(expiring))
+	s.currentCheckpoint()
+
 	s.pause()
 	s.awaitPinned()
+	s.awaitStates("a certificate is valid when the pause begins", time.Until(expiry), "Served", "expiring")
 	breakPort(port)
 	s.awaitStates("a wrong port shows during a pause", showLimit, connectionFailed, "port")
 	repairPort(port)
 	s.awaitStates("the repair shows during a pause", repairLimit, "Served", "port")
+	s.awaitStates("an expiry shows during a pause", max(0, time.Until(expiry))+expiryLimit, "Degraded CertificateInvalid", "expiring")
+	s.expectPluginOutput([]string{"routes", expiring.host()}, "CertificateInvalid", "expired")
 	s.resume()
+	s.renew(expiring)
 
 	// 5. The requests keep failing, but no leader reports that.
 	breakPort(port)
