@@ -23,6 +23,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 const (
@@ -198,18 +199,11 @@ func (d *authFixture) send(v testRequest) (send int, body string) {
 // waitForCode repeats a request until the response has the wanted status code.
 func (d *authFixture) waitForCode(what string, v testRequest, want int) {
 	d.Helper()
-	began := time.Now()
-	for {
+	took := polling.Fast.Eventually(d, what, reloadTimeout, func() error {
 		code, body := d.send(v)
-		switch took := time.Since(began); {
-		case code == want:
-			d.Logf("%s: %d after %d ms", what, code, took.Milliseconds())
-			return
-		case took > reloadTimeout:
-			d.Fatalf("%s: still %d after %s, want %d: %.200s", what, code, took, want, body)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		return polling.Expect(code == want, "still %d, want %d: %.200s", code, want, body)
+	})
+	d.Logf("%s: %d after %d ms", what, want, took.Milliseconds())
 }
 
 type roundTripper func(req *http.Request) (*http.Response, error)

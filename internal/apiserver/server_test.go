@@ -28,6 +28,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // testFeed is a fake feed. Tests write to the view caches directly.
@@ -199,13 +200,7 @@ func (s *testServer) awaitLive() {
 // machines.
 func (s *testServer) eventually(what string, holds func() bool) {
 	s.Helper()
-	deadline := time.Now().Add(30 * time.Second)
-	for !holds() {
-		if time.Now().After(deadline) {
-			s.Fatalf("timed out waiting until %s", what)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	polling.Fast.True(s, "waiting until "+what, 30*time.Second, holds)
 }
 
 // get sends a GET request as the given user, or anonymously if the name is empty.

@@ -1,20 +1,19 @@
 package controller
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // BenchmarkQueue measures, with 3,000 TLS applications, the bytes of stored inputs that one new Ingress writes, and the
@@ -74,5 +73,6 @@ func newLargeScenario(b *testing.B) *scenario {
 
 // poll waits in real time.
 func (s *scenario) poll(done func() bool) {
-	s.must(wait.PollUntilContextTimeout(s.t.Context(), 20*time.Millisecond, 3*time.Minute, true, func(context.Context) (bool, error) { return done(), nil }))
+	s.t.Helper()
+	polling.Pace{Delay: 20 * time.Millisecond}.True(s.t, "waiting for the controller", 3*time.Minute, done)
 }

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"bytes"
+	"context"
 	"crypto/x509"
 	"encoding/json"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // unbindable is a tag that passes haproxy -c. It stands for a port that is in use in the pods.
@@ -1005,19 +1007,21 @@ func (s *tenants) canariesByPod() (counts []int) {
 }
 
 // awaitCanary advances time until the next canary arrives, and returns its pod.
-func (s *tenants) awaitCanary() *proxyPod {
+func (s *tenants) awaitCanary() (pod *proxyPod) {
 	s.t.Helper()
 	before := s.canariesByPod()
-	for deadline := time.Now().Add(6 * time.Minute); time.Now().Before(deadline); {
-		pass(100 * time.Millisecond)
+	err := polling.Pace{Delay: 100 * time.Millisecond, Synctest: true}.Until(s.t.Context(), "waiting for a canary", 6*time.Minute, func(context.Context) error {
 		for i, count := range s.canariesByPod() {
-			if count > before[i] {
-				return s.proxies[i]
+			if pod == nil && count > before[i] {
+				pod = s.proxies[i]
 			}
 		}
+		return polling.Expect(pod != nil, "no pod received one")
+	})
+	if err != nil {
+		s.t.Fatalf("%v%s", err, s.conditions())
 	}
-	s.t.Fatalf("no pod received a canary%s", s.conditions())
-	return nil
+	return pod
 }
 
 // startSlowProxies starts a fleet whose applies take a second, so that a test can interrupt them.

@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 const templateResource = "haproxytemplateconfigs"
@@ -65,11 +66,12 @@ func (s *scenario) startLeader() {
 func (s *scenario) expectNewPodStarts() {
 	s.t.Helper()
 	pod := s.addPod()
-	for deadline := time.Now().Add(12 * time.Minute); len(pod.loaded()) == 0; pass(time.Second) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("a new pod did not start; Ready: %q", s.condition(v1alpha1.ConditionReady))
+	polling.Pace{Delay: time.Second, Synctest: true}.Eventually(s.t, "starting a new pod", 12*time.Minute, func() error {
+		if len(pod.loaded()) == 0 {
+			return fmt.Errorf("it loaded nothing; Ready: %q", s.condition(v1alpha1.ConditionReady))
 		}
-	}
+		return nil
+	})
 }
 
 // expectRecoveryAfterRestarts starts a pod with a new recovery controller alone, and then one with a new controller alone.

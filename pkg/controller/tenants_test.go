@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // This file has the fixture of the tests that judge the controller only by what the pods serve and
@@ -301,15 +302,14 @@ func (s *tenants) conditions() string {
 // within advances time until the outputs of all proxies satisfy ok, and fails the test if that takes longer than limit.
 func (s *tenants) within(limit time.Duration, what string, ok func(files) bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(limit); ; pass(250 * time.Millisecond) {
-		i := slices.IndexFunc(s.proxies, func(p *proxyPod) bool { return !ok(p.current()) })
-		if i < 0 {
-			return
+	err := polling.Pace{Delay: 250 * time.Millisecond, Synctest: true}.Until(s.t.Context(), "want that "+what, limit, func(context.Context) error {
+		if i := slices.IndexFunc(s.proxies, func(p *proxyPod) bool { return !ok(p.current()) }); i >= 0 {
+			return fmt.Errorf("not true for pod %s", s.proxies[i].name)
 		}
-		if !time.Now().Before(deadline) {
-			s.t.Errorf("pod %s, after %s: want that %s%s", s.proxies[i].name, limit, what, s.conditions())
-			return
-		}
+		return nil
+	})
+	if err != nil {
+		s.t.Errorf("%v%s", err, s.conditions())
 	}
 }
 

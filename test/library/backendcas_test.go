@@ -2,19 +2,17 @@ package library
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
-
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -83,12 +81,7 @@ func TestBackendTLS_CAReturnsWhileItsBackendDrains(t *testing.T) {
 	// The pod's server waits for the body before it responds.
 	upload := p.connect("127.0.0.1")
 	_, _ = fmt.Fprintf(upload, "POST /web HTTP/1.1\r\nHost: %s\r\nContent-Type: application/grpc\r\nContent-Length: 2\r\n\r\n1", verifiedHost)
-	err := wait.PollUntilContextTimeout(t.Context(), 10*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
-		return pod.requests.Load() > 0, nil
-	})
-	if err != nil {
-		t.Fatal("the upload has not reached the pod")
-	}
+	polling.Fast.True(t, "waiting for the upload to reach the pod", time.Minute, func() bool { return pod.requests.Load() > 0 })
 
 	p.deployWithoutReload(objects + pod.serviceYAML("web") + caYAML("ca", certificates.NewAuthority(t, "next").PEM))
 	p.expectVerified("/web", 503)

@@ -24,6 +24,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -274,11 +275,12 @@ func TestIngressLibrary_ClientCAChangesEndEarlierAccess(t *testing.T) {
 			if !alice.ForceAttemptHTTP2 {
 				alice.expect(what, site, "421")
 			}
-			got := alice.request(site)
-			for deadline := time.Now().Add(10 * time.Second); got != want && !strings.HasPrefix(got, "200") && time.Now().Before(deadline); {
-				time.Sleep(20 * time.Millisecond)
+			var got string
+			// A timeout is reported below.
+			_ = polling.Fast.Until(t.Context(), what, 10*time.Second, func(context.Context) error {
 				got = alice.request(site)
-			}
+				return polling.Expect(got == want || strings.HasPrefix(got, "200"), "got %q", got)
+			})
 			if got != want {
 				t.Errorf("%s, %s: next response = %q, want %q", tls.VersionName(version), what, got, want)
 			}

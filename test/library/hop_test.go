@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // With passthrough, each HTTPS connection takes a second hop within HAProxy. This file tests that hop.
@@ -74,11 +75,10 @@ func (p *passthroughPod) sessions() []haproxy.Session {
 
 func (p *passthroughPod) awaitSessions(what string, done func([]haproxy.Session) bool) {
 	p.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !done(p.sessions()); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			p.t.Fatalf("timed out waiting until %s: %+v", what, p.sessions())
-		}
-	}
+	polling.Fast.Eventually(p.t, "waiting until "+what, 30*time.Second, func() error {
+		sessions := p.sessions()
+		return polling.Expect(done(sessions), "%+v", sessions)
+	})
 }
 
 // The frontend web gives up on these clients, which does not end the outer connection.

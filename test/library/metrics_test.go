@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -94,14 +95,11 @@ func (p *meteredPod) gather() (counts map[string]int, seconds map[string]float64
 
 func (p *meteredPod) awaitCounts(want map[string]int) {
 	p.t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	polling.Fast.Eventually(p.t, "requests", 20*time.Second, func() error {
 		got, _ := p.gather()
-		if diff := cmp.Diff(want, got); diff == "" {
-			return
-		} else if time.Now().After(deadline) {
-			p.t.Fatalf("requests (-want +got):\n%s", diff)
-		}
-	}
+		diff := cmp.Diff(want, got)
+		return polling.Expect(diff == "", "(-want +got):\n%s", diff)
+	})
 }
 
 // sendOnly sends a request for shop.example without reading the response.
@@ -197,11 +195,10 @@ func TestIngressLibrary_LinesTellForwardedFromRefused(t *testing.T) {
 				_ = connection.Close()
 				want.Forwarded += tc.forwarded
 				want.Refused += tc.refused
-				for deadline := time.Now().Add(20 * time.Second); pod.metrics.History.Total() != want; time.Sleep(20 * time.Millisecond) {
-					if time.Now().After(deadline) {
-						t.Fatalf("%s: total = %+v, want %+v", tc.name, pod.metrics.History.Total(), want)
-					}
-				}
+				polling.Fast.Eventually(t, tc.name, 20*time.Second, func() error {
+					got := pod.metrics.History.Total()
+					return polling.Expect(got == want, "total = %+v, want %+v", got, want)
+				})
 			}
 			pod.awaitCounts(map[string]int{"shop,shop,web,4xx": 1, "listed,shop,web,4xx": 1, "moved,shop,,3xx": 1, ",,,4xx": 1, "posts,blog,web,5xx": 1})
 		})

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -226,7 +227,7 @@ func (p *meteredPod) startPrometheus() string {
 // awaitIngresses waits until the result of a query names exactly the given Ingresses, which are sorted.
 func awaitIngresses(t *testing.T, address, query string, want []string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	polling.Pace{Delay: 200 * time.Millisecond}.Eventually(t, query, time.Minute, func() error {
 		var body struct {
 			Status string
 			Data   struct {
@@ -243,11 +244,7 @@ func awaitIngresses(t *testing.T, address, query string, want []string) {
 			got = append(got, series.Metric["ingress_namespace"]+"/"+series.Metric["ingress"])
 		}
 		slices.Sort(got)
-		if body.Status == "success" && slices.Equal(want, got) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: status %q, error %v (-want +got):\n%s", query, body.Status, err, cmp.Diff(want, got))
-		}
-	}
+		matches := body.Status == "success" && slices.Equal(want, got)
+		return polling.Expect(matches, "status %q, error %v (-want +got):\n%s", body.Status, err, cmp.Diff(want, got))
+	})
 }

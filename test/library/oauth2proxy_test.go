@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/rand"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 var oauth2Proxy = flag.String("oauth2-proxy", "", "path of the oauth2-proxy to test with")
@@ -45,12 +45,10 @@ func TestIngressLibrary_SignInWithOAuth2Proxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = command.Wait() }) // killed by the test's context
-	if err := wait.PollUntilContextTimeout(t.Context(), 50*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
+	polling.Fast.True(t, "waiting for oauth2-proxy", time.Minute, func() bool {
 		connection, err := net.Dial("tcp", address)
-		return err == nil && connection.Close() == nil, nil
-	}); err != nil {
-		t.Fatalf("waiting for oauth2-proxy: %v", err)
-	}
+		return err == nil && connection.Close() == nil
+	})
 
 	p := startAuthPod(t)
 	p.deploy(startApp(t, printRequestHeaders) + loginYAML("shop", port) + loginRouteYAML("shop.example", "/oauth2") +

@@ -30,6 +30,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/fakesender"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -122,11 +123,7 @@ func (p *overloadPod) must(err error) {
 
 func (p *overloadPod) await(what string, done func() bool) {
 	p.t.Helper()
-	for deadline := time.Now().Add(overloadTimeout); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			p.t.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	polling.Fast.True(p.t, "waiting for "+what, overloadTimeout, done)
 }
 
 func (p *overloadPod) reload() {

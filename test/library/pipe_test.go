@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -93,15 +94,12 @@ func (p *saturatedPod) awaitRequests(n int64) {
 func (p *saturatedPod) awaitCounted(n int) int {
 	p.t.Helper()
 	counted := -1
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+	polling.Pace{Delay: 200 * time.Millisecond}.Eventually(p.t, "waiting for a steady count", 20*time.Second, func() error {
 		previous := counted
 		counted = p.Metric("holdfast_agent_ingress_requests_total")
-		if counted >= n && counted == previous {
-			return counted
-		}
-	}
-	p.t.Fatalf("the agent has counted %d responses, want at least %d", counted, n)
-	return 0
+		return polling.Expect(counted >= n && counted == previous, "the agent has counted %d responses, want at least %d", counted, n)
+	})
+	return counted
 }
 
 func TestPipe_LosesFewLinesAtSaturationAndAcrossReloads(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -329,15 +330,10 @@ func TestIngressLibrary_HealthPathFailsWhilePodTerminates(t *testing.T) {
 	p := startProtocolPod(t)
 	await := func(want int, when string) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		polling.Fast.Eventually(t, when, time.Minute, func() error {
 			got := getFrom(t, "127.0.0.1", fmt.Sprint("127.0.0.1:", p.httpPort), "/holdfast-healthz").status
-			if got == want {
-				return
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: status = %d, want %d", when, got, want)
-			}
-		}
+			return polling.Expect(got == want, "status = %d, want %d", got, want)
+		})
 	}
 	await(http.StatusOK, "at first")
 	f := p.flows("plain")[0]

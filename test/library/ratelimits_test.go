@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // acceptedRequests sends count requests and returns how many were accepted. The others must get 503.
@@ -112,9 +113,7 @@ func TestIngressLibrary_LimitsConcurrentRequests(t *testing.T) {
 		t.Error("want only the third request of the same client to be rejected")
 	}
 	release <- true
-	for deadline := time.Now().Add(30 * time.Second); acceptedRequests(t, 1, "127.0.0.1", address, "/app") == 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("an idle connection counts toward the limit")
-		}
-	}
+	polling.Fast.True(t, "an idle connection must not count toward the limit", 30*time.Second, func() bool {
+		return acceptedRequests(t, 1, "127.0.0.1", address, "/app") > 0
+	})
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // closedPort is a port of the loopback interface on which nothing listens.
@@ -84,13 +85,10 @@ func (p *meteredPod) unreachableServices() map[string]string {
 
 func (p *meteredPod) awaitUnreachable(want map[string]string) {
 	p.t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		if diff := cmp.Diff(want, p.unreachableServices()); diff == "" {
-			return
-		} else if time.Now().After(deadline) {
-			p.t.Fatalf("unreachable Services (-want +got):\n%s", diff)
-		}
-	}
+	polling.Fast.Eventually(p.t, "unreachable Services", 10*time.Second, func() error {
+		diff := cmp.Diff(want, p.unreachableServices())
+		return polling.Expect(diff == "", "(-want +got):\n%s", diff)
+	})
 }
 
 func TestIngressLibrary_LinesShowUnreachablePods(t *testing.T) {

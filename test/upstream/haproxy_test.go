@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -63,15 +64,12 @@ func startProxy(t *testing.T, name string, app http.HandlerFunc, stdout io.Write
 // dial connects to an address as soon as HAProxy listens on it.
 func dial(t *testing.T, address string) net.Conn {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		connection, err := net.Dial("tcp", address)
-		if err == nil {
-			t.Cleanup(func() { _ = connection.Close() })
-			_ = connection.SetDeadline(time.Now().Add(time.Minute))
-			return connection
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	var connection net.Conn
+	polling.Fast.Eventually(t, "connecting to HAProxy", 10*time.Second, func() (err error) {
+		connection, err = net.Dial("tcp", address)
+		return err
+	})
+	t.Cleanup(func() { _ = connection.Close() })
+	_ = connection.SetDeadline(time.Now().Add(time.Minute))
+	return connection
 }

@@ -13,6 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 const (
@@ -26,17 +28,8 @@ const (
 // waitUntil advances virtual time until the condition is true, and returns the elapsed time.
 func waitUntil(t *testing.T, what string, holds func() bool) time.Duration {
 	t.Helper()
-	began := time.Now()
-	for {
-		synctest.Wait()
-		if holds() {
-			return time.Since(began)
-		}
-		if time.Since(began) > waitTimeout {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	synctest.Wait()
+	return polling.Pace{Delay: 10 * time.Millisecond, Synctest: true}.True(t, "waiting until "+what, waitTimeout, holds)
 }
 
 func isActive(c *fakeCluster, address string) func() bool {

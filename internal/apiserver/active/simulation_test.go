@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 var (
@@ -87,11 +88,12 @@ func runSimulation(t *testing.T, round uint64) {
 		began := time.Now()
 		for _, store := range stores {
 			// A reflector backs off for up to 30s, and jitter can double that.
-			for !cmp.Equal(l.want, stored(store)) && time.Since(began) < 2*waitTimeout {
-				time.Sleep(100 * time.Millisecond)
-			}
-			if diff := cmp.Diff(l.want, stored(store)); diff != "" {
-				t.Errorf("round %d: store (-want +got):\n%s", round, diff)
+			err := polling.Pace{Delay: 100 * time.Millisecond}.Until(ctx, "store", 2*waitTimeout-time.Since(began), func(context.Context) error {
+				diff := cmp.Diff(l.want, stored(store))
+				return polling.Expect(diff == "", "(-want +got):\n%s", diff)
+			})
+			if err != nil {
+				t.Errorf("round %d: %v", round, err)
 			}
 		}
 		cancel()

@@ -3,6 +3,7 @@ package check
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -182,13 +184,7 @@ func TestCheck_KillsProcessGroupOnTimeout(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	deadline := time.Now().Add(5 * time.Second)
-	for isRunning(pid) {
-		if time.Now().After(deadline) {
-			t.Fatalf("process %d outlived the check", pid)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	polling.Fast.True(t, fmt.Sprintf("waiting for process %d to end with the check", pid), 5*time.Second, func() bool { return !isRunning(pid) })
 }
 
 func TestCheck_NewOutputPreemptsRehearsal(t *testing.T) {
@@ -235,12 +231,7 @@ func TestCheck_MissingBinaryIsUnknown(t *testing.T) {
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !done(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	polling.Fast.True(t, "waiting for "+what, 10*time.Second, done)
 }
 
 func TestCheck_DirectoryErrorMessageIsStable(t *testing.T) {

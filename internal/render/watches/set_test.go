@@ -22,6 +22,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // fakeDiscovery is a Discovery whose resources can be changed during a test.
@@ -90,16 +91,10 @@ func (f *inputsFixture) update(resources map[string]v1alpha1.WatchedResource) er
 // await polls Snapshot until check returns true.
 func (f *inputsFixture) await(t *testing.T, check func(render.Snapshot, error) bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; {
+	polling.Pace{Delay: 5 * time.Millisecond}.Eventually(t, "waiting for a snapshot", 10*time.Second, func() error {
 		s, err := f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
-		if check(s, err) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out; last Snapshot() = %v, %v", s, err)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+		return polling.Expect(check(s, err), "last Snapshot() = %v, %v", s, err)
+	})
 }
 
 func namesOf(s render.Snapshot, resource string) string {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // noRegistry discards registrations, so that every Election in a test can have its own metrics.
@@ -68,15 +69,11 @@ func (p *process) shutDown(t *testing.T) {
 // waitForTerm waits until the process has started n terms and returns the latest.
 func (p *process) waitForTerm(t *testing.T, n int, limit time.Duration) *Term {
 	t.Helper()
-	for deadline := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
-		synctest.Wait()
-		if p.termCount() >= n {
-			return p.current()
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("started %d terms after %s, want %d", p.termCount(), limit, n)
-		}
-	}
+	synctest.Wait()
+	polling.Pace{Delay: 100 * time.Millisecond, Synctest: true}.Eventually(t, "waiting for a term", limit, func() error {
+		return polling.Expect(p.termCount() >= n, "started %d terms, want %d", p.termCount(), n)
+	})
+	return p.current()
 }
 
 func storedElection(s *leaseStore) fencing.ElectionLease {

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 // startTimeout limits the wait for an agent to start. Only failing tests reach it.
@@ -87,21 +88,16 @@ func (a *Agent) StartAgent() {
 			a.t.Errorf("agent exited with an error: %v", err)
 		}
 	}
-	for deadline := time.Now().Add(startTimeout); ; {
-		_, err := a.client.State(a.t.Context(), a.Target(), client.StateOptions{})
-		if err == nil {
-			return
-		}
+	polling.Pace{Delay: 5 * time.Millisecond}.Eventually(a.t, "starting the agent", startTimeout, func() error {
 		select {
 		case err := <-ended:
 			ended <- nil
 			a.t.Fatalf("agent exited during startup: %v", err)
-		case <-time.After(5 * time.Millisecond):
+		default:
 		}
-		if time.Now().After(deadline) {
-			a.t.Fatalf("agent did not start: %v", err)
-		}
-	}
+		_, err := a.client.State(a.t.Context(), a.Target(), client.StateOptions{})
+		return err
+	})
 }
 
 // StopAgent stops the agent without affecting its directory or HAProxy.

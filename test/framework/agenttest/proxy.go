@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 )
 
@@ -123,13 +124,12 @@ func (a *Agent) Terminate() {
 		return strings.Contains(a.queryMaster("@!"+worker[1]+" show info"), "Stopping: 0") ||
 			strings.Contains(a.queryMaster("@!"+worker[1]+" get var proc.replaced"), "value=<1>")
 	}
-	deadline := time.Now().Add(startTimeout)
-	for slices.ContainsFunc(workerLine.FindAllStringSubmatch(a.queryMaster("show proc"), -1), unaware) {
-		if time.Now().After(deadline) {
-			a.t.Error("a worker does not know that the pod terminates")
-			return
-		}
-		time.Sleep(20 * time.Millisecond)
+	err := polling.Pace{Delay: 20 * time.Millisecond}.Until(context.Background(), "stopping HAProxy", startTimeout, func(context.Context) error {
+		workers := workerLine.FindAllStringSubmatch(a.queryMaster("show proc"), -1)
+		return polling.Expect(!slices.ContainsFunc(workers, unaware), "a worker does not know that the pod terminates")
+	})
+	if err != nil {
+		a.t.Error(err)
 	}
 }
 

@@ -13,45 +13,13 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
-// Limits for the delay between two checks. The delay is three times the duration of the last
-// check, so that an expensive check, such as running kubectl, does not take the CPU from the
-// process that it waits for.
-const (
-	minPollDelay = 50 * time.Millisecond
-	maxPollDelay = time.Second
-)
-
-// checkGrace is how long after a poll's limit a check that hangs is canceled.
-const checkGrace = 30 * time.Second
-
-// Poll calls check until it returns nil. It returns the last error once a check that began after
-// limit has failed, so the time that the check itself takes on a busy machine does not count. It
-// prefers an error from before ctx was done, because that says more than a canceled call.
+// Poll is polling.Pace.Until at a pace that suits checks against a cluster.
 func Poll(ctx context.Context, what string, limit time.Duration, check func(ctx context.Context) error) error {
-	deadline := time.Now().Add(limit)
-	ctx, cancel := context.WithDeadline(ctx, deadline.Add(checkGrace))
-	defer cancel()
-	var last error
-	for {
-		began := time.Now()
-		err := check(ctx)
-		if err == nil {
-			return nil
-		}
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		if began.After(deadline) {
-			cancel()
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s: timed out after %s: %w", what, limit, last)
-		case <-time.After(min(max(3*time.Since(began), minPollDelay), maxPollDelay)):
-		}
-	}
+	return polling.Pace{Delay: 50 * time.Millisecond, MaxDelay: time.Second}.Until(ctx, what, limit, check)
 }
 
 // Eventually is like Poll but fails the test on timeout. It logs and returns the elapsed time.

@@ -5,7 +5,6 @@ package conformance
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -26,6 +25,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 const (
@@ -232,10 +232,7 @@ func startServer(t *testing.T) {
 // eventually polls until the condition holds.
 func eventually(ctx context.Context, holds func(ctx context.Context) bool) error {
 	return owncluster.Poll(ctx, "waiting for the server", readyLimit, func(ctx context.Context) error {
-		if !holds(ctx) {
-			return errors.New("the condition is not met yet")
-		}
-		return nil
+		return polling.Expect(holds(ctx), "the condition is not met yet")
 	})
 }
 

@@ -34,6 +34,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/docs"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
 const recordsPath = "/apis/" + views.GroupName + "/v1alpha1/namespaces/" + fleet + "/changerecords"
@@ -273,14 +274,11 @@ func (a *audit) route(user, manager, host, service string) {
 // awaitInFile waits until a file of the proxy matches a pattern, and returns the match.
 func (a *audit) awaitInFile(path, pattern string) (match string) {
 	a.t.Helper()
-	err := wait.PollUntilContextTimeout(a.t.Context(), 50*time.Millisecond, time.Minute, true, func(context.Context) (bool, error) {
+	polling.Pace{Delay: 50 * time.Millisecond}.True(a.t, "waiting for "+pattern+" in "+path, time.Minute, func() bool {
 		text, _ := os.ReadFile(filepath.Join(a.agentDir, "current", path)) // the file may be being replaced
 		match = string(regexp.MustCompile(pattern).Find(text))
-		return match != "", nil
+		return match != ""
 	})
-	if err != nil {
-		a.t.Fatalf("waiting for %s in %s: %v", pattern, path, err)
-	}
 	return match
 }
 

@@ -76,14 +76,8 @@ func demo(verb string) error {
 
 // awaitNoLeftovers waits until nothing refers to the state directory. The last process may exit
 // shortly after the command that stops it.
-func awaitNoLeftovers(state string) (err error) {
-	for range 100 {
-		if err = leftovers(state); err == nil {
-			break
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	return err
+func awaitNoLeftovers(state string) error {
+	return owncluster.Poll(context.Background(), "stopping the demo", 10*time.Second, func(context.Context) error { return leftovers(state) })
 }
 
 // leftovers returns an error that lists the processes, mounts, sockets and files that still refer

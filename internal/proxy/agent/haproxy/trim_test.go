@@ -1,7 +1,6 @@
 package haproxy
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,8 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
-
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -63,13 +61,10 @@ func startWithRule(t *testing.T, rule string) (_ *Client, worker int64) {
 	t.Cleanup(func() { _ = master.Wait() })
 
 	client := &Client{MasterSocket: "master.sock"}
-	err := wait.PollUntilContextTimeout(t.Context(), PollMax, 30*time.Second, false, func(ctx context.Context) (bool, error) {
-		seen, err := client.Observe(ctx)
+	polling.Pace{Delay: PollMax}.Eventually(t, "waiting for HAProxy", 30*time.Second, func() error {
+		seen, err := client.Observe(t.Context())
 		worker = seen.Worker
-		return err == nil, nil
+		return err
 	})
-	if err != nil {
-		t.Fatalf("waiting for HAProxy: %v", err)
-	}
 	return client, worker
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -50,13 +51,13 @@ func (p *pod) killHAProxy() {
 	}
 	p.haproxy = nil
 	// A killed process can still accept connections until the kernel has cleaned it up.
-	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); {
+	_ = polling.Fast.Until(context.Background(), "killing HAProxy", 5*time.Second, func(context.Context) error {
 		conn, err := net.Dial("tcp", p.frontend())
-		if err != nil {
-			return
+		if err == nil {
+			conn.Close()
 		}
-		conn.Close()
-	}
+		return polling.Expect(err != nil, "the port is still open")
+	})
 }
 
 // restartHAProxy simulates a restart of HAProxy's container while the agent keeps running. It

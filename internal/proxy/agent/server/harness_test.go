@@ -23,9 +23,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
-	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -143,15 +143,14 @@ func (p *pod) startAgent() {
 	p.t.Cleanup(stopped)
 	p.agent = server.agent
 	p.stop = stopped
-	for late := time.After(waitLimit); !server.agent.ready(); {
+	polling.Pace{Delay: haproxy.PollStart}.Eventually(p.t, "starting the agent", waitLimit, func() error {
 		select {
-		case <-time.After(haproxy.PollStart):
 		case <-done:
 			p.t.Fatalf("agent exited during startup: %v", ended)
-		case <-late:
-			p.t.Fatalf("agent did not start; HAProxy log:\n%s", p.log)
+		default:
 		}
-	}
+		return polling.Expect(server.agent.ready(), "not ready; HAProxy log:\n%s", p.log)
+	})
 }
 
 // restartAgent restarts the agent and keeps the client's identity.
@@ -306,12 +305,7 @@ func metricValue(t *testing.T, metric prometheus.Metric) float64 {
 // eventually polls until the condition is true and fails the test after waitLimit.
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(waitLimit); !condition(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s after %s", what, waitLimit)
-		}
-		must(t, backoff.Sleep(t.Context(), 10*time.Millisecond))
-	}
+	polling.Fast.True(t, "waiting for "+what, waitLimit, condition)
 }
 
 // lockedBuffer is a buffer that a test can read while a process writes to it.
