@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
 // Schedules with certificates have one Ingress with two TLS names and one Secret. world.objects holds
@@ -123,30 +124,29 @@ func (s *schedule) renew(content string) error {
 // issue returns the data of a revision of the Secret.
 func issue(serial int, content string) (map[string][]byte, error) {
 	const year = 365 * 24 * time.Hour
-	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(int64(serial)), DNSNames: tlsNames,
-		NotBefore: time.Now().Add(-year), NotAfter: time.Now().Add(year),
-	}
-	switch content {
-	case renewalFirstName:
-		leaf.DNSNames = tlsNames[:1]
-	case renewalOtherName:
-		leaf.DNSNames = []string{"other.example"}
-	case renewalExpired:
-		leaf.NotAfter = time.Now().Add(-time.Hour)
-	}
-	signed, err := x509.CreateCertificate(nil, leaf, leaf, siteKey().Public(), siteKey())
+	signed, key, err := certificates.SelfSigned(siteKey(), "", func(leaf *x509.Certificate) {
+		leaf.SerialNumber = big.NewInt(int64(serial))
+		leaf.DNSNames = tlsNames
+		leaf.NotBefore = time.Now().Add(-year)
+		leaf.NotAfter = time.Now().Add(year)
+		switch content {
+		case renewalFirstName:
+			leaf.DNSNames = tlsNames[:1]
+		case renewalOtherName:
+			leaf.DNSNames = []string{"other.example"}
+		case renewalExpired:
+			leaf.NotAfter = time.Now().Add(-time.Hour)
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
 	if content == renewalMalformed {
-		signed = signed[:len(signed)/2]
+		block, _ := pem.Decode(signed)
+		block.Bytes = block.Bytes[:len(block.Bytes)/2]
+		signed = pem.EncodeToMemory(block)
 	}
-	key, err := x509.MarshalPKCS8PrivateKey(siteKey())
-	return map[string][]byte{
-		corev1.TLSCertKey:       pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed}),
-		corev1.TLSPrivateKeyKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
-	}, err
+	return map[string][]byte{corev1.TLSCertKey: signed, corev1.TLSPrivateKeyKey: key}, nil
 }
 
 // parseCertificates returns the certificate that a client accepts as being for each name in a

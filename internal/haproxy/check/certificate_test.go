@@ -8,12 +8,11 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
-	"math/big"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -81,12 +80,11 @@ func rsaKey(t *testing.T, bits int) *rsa.PrivateKey {
 
 func certificate(t *testing.T, key crypto.Signer) string {
 	t.Helper()
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"b.example"}}
-	raw, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	encoded, _, err := certificates.SelfSigned(key, "b.example", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return block("CERTIFICATE", raw)
+	return string(encoded)
 }
 
 func privateKey(t *testing.T, key crypto.Signer) string {

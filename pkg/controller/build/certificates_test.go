@@ -7,10 +7,8 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
-	"math/big"
 	"strings"
 	"testing"
-	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
@@ -19,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -32,10 +31,8 @@ func must[T any](value T, err error) T {
 // siteWithKey returns an Ingress and its Secret, which has an RSA key of the given size.
 func siteWithKey(bits int) render.Snapshot {
 	key := must(rsa.GenerateKey(rand.Reader, bits))
-	leaf := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"shop.example"}, NotAfter: time.Now().Add(time.Hour)}
-	encode := func(kind string, der []byte) string {
-		return base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
-	}
+	certificate, _, err := certificates.SelfSigned(key, "shop.example", nil)
+	pkcs1 := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})
 	kind := func(text string) render.Kind {
 		o := &unstructured.Unstructured{}
 		return render.Kind{Objects: []*unstructured.Unstructured{must(o, yaml.Unmarshal([]byte(text), o))}}
@@ -44,7 +41,7 @@ func siteWithKey(bits int) render.Snapshot {
 		"ingresses": kind(`{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: shop, name: web}, spec: {ingressClassName: holdfast,
   tls: [{secretName: tls}], rules: [{host: shop.example, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`),
 		"certificates": kind(fmt.Sprintf(`{apiVersion: v1, kind: Secret, metadata: {namespace: shop, name: tls}, data: {tls.crt: %s, tls.key: %s}}`,
-			encode("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, leaf, leaf, key.Public(), key))), encode("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key)))),
+			base64.StdEncoding.EncodeToString(must(certificate, err)), base64.StdEncoding.EncodeToString(pkcs1))),
 	}
 }
 

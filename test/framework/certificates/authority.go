@@ -19,22 +19,29 @@ import (
 // clockSkew is how far NotBefore is set in the past, to tolerate a verifier whose clock is behind.
 const clockSkew = time.Hour
 
-// AuthorityLifetime exceeds the timeout of make e2e, whose scenarios share one CA.
-const AuthorityLifetime = 24 * time.Hour
+// AuthorityLifetime exceeds the timeout of make e2e, whose scenarios share one CA, and the two days of
+// virtual time that the tests of CA rotation take.
+const AuthorityLifetime = 72 * time.Hour
 
 // Authority is a CA for one test. Its methods fail the test on error.
 type Authority struct {
 	// PEM is the PEM-encoded CA certificate.
 	PEM         []byte
 	t           testing.TB
-	key         *ecdsa.PrivateKey
+	key         crypto.Signer
 	certificate *x509.Certificate
 }
 
 // NewAuthority creates a self-signed CA with the given common name. It is valid for AuthorityLifetime.
 func NewAuthority(t testing.TB, name string) *Authority {
 	t.Helper()
-	a := &Authority{t: t, key: newKey(t)}
+	return NewAuthorityFor(t, newKey(t), name)
+}
+
+// NewAuthorityFor is like NewAuthority but uses the given key.
+func NewAuthorityFor(t testing.TB, key crypto.Signer, name string) *Authority {
+	t.Helper()
+	a := &Authority{t: t, key: key}
 	a.certify(name)
 	return a
 }
@@ -54,7 +61,7 @@ func (a *Authority) certify(name string) {
 	a.certificate.IsCA = true
 	a.certificate.BasicConstraintsValid = true
 	a.certificate.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
-	raw := a.sign(a.certificate, &a.key.PublicKey)
+	raw := a.sign(a.certificate, a.key.Public())
 	a.PEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw})
 	var err error
 	a.certificate, err = x509.ParseCertificate(raw)
@@ -80,12 +87,30 @@ func (a *Authority) IssueFor(private crypto.Signer, name string, change func(*x5
 	if change != nil {
 		change(template)
 	}
-	encoded, err := x509.MarshalPKCS8PrivateKey(private)
+	certificate, key, err := encodePair(a.sign(template, private.Public()), private)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	raw := a.sign(template, private.Public())
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded})
+	return certificate, key
+}
+
+// SelfSigned is like Authority.IssueFor, but the certificate signs itself and has no extended key usage. It needs no test.
+func SelfSigned(private crypto.Signer, name string, change func(*x509.Certificate)) (certificate, key []byte, err error) {
+	template := newTemplate(name)
+	template.DNSNames = []string{name}
+	if change != nil {
+		change(template)
+	}
+	raw, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
+	if err != nil {
+		return nil, nil, err
+	}
+	return encodePair(raw, private)
+}
+
+func encodePair(raw []byte, private crypto.Signer) (certificate, key []byte, err error) {
+	encoded, err := x509.MarshalPKCS8PrivateKey(private)
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded}), err
 }
 
 // Pair is like Issue but returns a tls.Certificate.

@@ -6,17 +6,16 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/pem"
-	"math/big"
 	"strings"
 	"testing"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
 // fault is a mistake that a tenant can make.
@@ -144,14 +143,11 @@ func rsaKey(t *testing.T, bits int) *rsa.PrivateKey {
 // self-signed, so its signature algorithm is checked.
 func certificate(t *testing.T, key *rsa.PrivateKey, algorithm x509.SignatureAlgorithm) string {
 	t.Helper()
-	issuer := &x509.Certificate{Subject: pkix.Name{CommonName: "issuer"}}
-	raw, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "tenant"}, DNSNames: []string{"*.example"}, NotAfter: time.Now().Add(time.Hour), SignatureAlgorithm: algorithm,
-	}, issuer, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return block("CERTIFICATE", raw)
+	encoded, _ := certificates.NewAuthorityFor(t, key, "issuer").IssueFor(key, "tenant", func(c *x509.Certificate) {
+		c.DNSNames = []string{"*.example"}
+		c.SignatureAlgorithm = algorithm
+	})
+	return string(encoded)
 }
 
 func privateKey(t *testing.T, key *rsa.PrivateKey) string {

@@ -7,8 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
@@ -27,6 +25,7 @@ import (
 
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -434,14 +433,9 @@ func (s *scenario) renewWithWeakKey(site *site) {
 	s.t.Helper()
 	key, err := rsa.GenerateKey(rand.Reader, 1024)
 	must(s.t, err)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: site.host()}, DNSNames: []string{site.host()}, NotAfter: time.Now().Add(time.Hour),
-	}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	certificate, encodedKey, err := certificates.SelfSigned(key, site.host(), nil)
 	must(s.t, err)
-	s.putSecret(site.app.namespace, site.secret,
-		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}),
-		pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}))
+	s.putSecret(site.app.namespace, site.secret, certificate, encodedKey)
 }
 
 // renew gives each site a new, valid certificate, and waits until every proxy presents it.

@@ -7,11 +7,11 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
 	"math/big"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
 // certificate describes a self-signed certificate to generate.
@@ -41,19 +41,19 @@ func (c certificate) pair() keyPair {
 	if key == nil {
 		key = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	}
-	body := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: c.commonName}, DNSNames: c.names, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), NotAfter: time.Date(c.year, 1, 1, 0, 0, 0, 0, time.UTC),
-	}
+	encoded, encodedKey, err := certificates.SelfSigned(key, c.commonName, func(body *x509.Certificate) {
+		body.SerialNumber = big.NewInt(1)
+		body.DNSNames = c.names
+		body.IsCA = true
+		body.BasicConstraintsValid = true
+		body.NotBefore = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+		body.NotAfter = time.Date(c.year, 1, 1, 0, 0, 0, 0, time.UTC)
+	})
 	return keyPair{
-		certificate: block("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, body, body, key.Public(), key))),
-		key:         block("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key))),
+		certificate: must(encoded, err),
+		key:         encodedKey,
 		description: fmt.Sprintf("common name %q, names %q, until %d, RSA bits %d", c.commonName, c.names, c.year, c.bits),
 	}
-}
-
-func block(kind string, content []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: content})
 }
 
 func must[T any](value T, err error) T {

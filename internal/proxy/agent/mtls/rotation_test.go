@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
 // mountSecret creates or updates a directory the way the kubelet mounts a Secret: it writes a new
@@ -37,13 +38,8 @@ func mountSecret(t *testing.T, dir string, generation int, certificate, key, ca 
 func longLived(c *x509.Certificate) { c.NotAfter = time.Now().Add(72 * time.Hour) }
 
 // peerConn returns the connection state for a peer with a certificate from this CA.
-func (a testCA) peerConn(t *testing.T, change func(*x509.Certificate)) *tls.ConnectionState {
-	t.Helper()
-	raw, _ := a.issue(t, change)
-	block, _ := pem.Decode(raw)
-	leaf, err := x509.ParseCertificate(block.Bytes)
-	must(t, err)
-	return &tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}}
+func peerConn(a *certificates.Authority, change func(*x509.Certificate)) *tls.ConnectionState {
+	return &tls.ConnectionState{PeerCertificates: []*x509.Certificate{a.Pair(role, change).Leaf}}
 }
 
 // A replaced CA stays trusted until its deadline, and later rotations do not extend the deadline.
@@ -52,18 +48,18 @@ func TestPreviousCA_ExpiresAfterGracePeriod(t *testing.T) {
 		t.Run(gracePeriod.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dir := t.TempDir()
-				first := newTestCA(t)
-				second := newTestCA(t)
-				third := newTestCA(t)
-				certificate, key := first.issue(t, longLived)
-				mountSecret(t, dir, 1, certificate, key, first.pem())
+				first := certificates.NewAuthority(t, "authority")
+				second := certificates.NewAuthority(t, "authority")
+				third := certificates.NewAuthority(t, "authority")
+				certificate, key := first.Issue(role, longLived)
+				mountSecret(t, dir, 1, certificate, key, first.PEM)
 				files, err := Open(dir, gracePeriod)
 				must(t, err)
-				trusted := func(a testCA) bool {
-					return files.Authorize(context.Background(), a.peerConn(t, longLived), role) == nil
+				trusted := func(a *certificates.Authority) bool {
+					return files.Authorize(context.Background(), peerConn(a, longLived), role) == nil
 				}
 
-				mountSecret(t, dir, 2, certificate, key, second.pem())
+				mountSecret(t, dir, 2, certificate, key, second.PEM)
 				time.Sleep(recheckInterval)
 				if got := trusted(first); got != (gracePeriod > 0) {
 					t.Errorf("previous CA trusted = %t", got)
@@ -75,9 +71,9 @@ func TestPreviousCA_ExpiresAfterGracePeriod(t *testing.T) {
 					return
 				}
 				time.Sleep(gracePeriod - 3*recheckInterval)
-				mountSecret(t, dir, 3, certificate, key, third.pem())
+				mountSecret(t, dir, 3, certificate, key, third.PEM)
 				time.Sleep(recheckInterval)
-				for i, a := range []testCA{first, second, third} {
+				for i, a := range []*certificates.Authority{first, second, third} {
 					if !trusted(a) {
 						t.Errorf("CA %d is not trusted before its deadline", i+1)
 					}
@@ -100,15 +96,15 @@ func TestPreviousCA_ExpiresAfterGracePeriod(t *testing.T) {
 // The manifests renew the CA with the same key, so agents and controllers trust each other
 // whichever side is renewed first.
 func TestAuthorize_AcceptsRenewedCA(t *testing.T) {
-	first := newTestCA(t)
-	renewed := first.renewed(t)
-	for _, pair := range [][2]testCA{{first, renewed}, {renewed, first}, {renewed, renewed}} {
+	first := certificates.NewAuthority(t, "authority")
+	renewed := first.Renew()
+	for _, pair := range [][2]*certificates.Authority{{first, renewed}, {renewed, first}, {renewed, renewed}} {
 		dir := t.TempDir()
-		certificate, key := pair[0].issue(t, longLived)
-		mountSecret(t, dir, 1, certificate, key, pair[0].pem())
+		certificate, key := pair[0].Issue(role, longLived)
+		mountSecret(t, dir, 1, certificate, key, pair[0].PEM)
 		files, err := Open(dir, 0)
 		must(t, err)
-		if err := files.Authorize(t.Context(), pair[1].peerConn(t, longLived), role); err != nil {
+		if err := files.Authorize(t.Context(), peerConn(pair[1], longLived), role); err != nil {
 			t.Error(err)
 		}
 	}
@@ -120,13 +116,13 @@ func TestPreviousCA_Limits(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := newTestCA(t)
-		certificate, key := a.issue(t, longLived)
-		mountSecret(t, dir, 0, certificate, key, a.pem())
+		a := certificates.NewAuthority(t, "authority")
+		certificate, key := a.Issue(role, longLived)
+		mountSecret(t, dir, 0, certificate, key, a.PEM)
 		files, err := Open(dir, time.Hour)
 		must(t, err)
 		for i := range 3 * maxPreviousCAs {
-			mountSecret(t, dir, i+1, certificate, key, newTestCA(t).pem())
+			mountSecret(t, dir, i+1, certificate, key, certificates.NewAuthority(t, "authority").PEM)
 			time.Sleep(recheckInterval)
 			files.get(context.Background())
 			if len(files.previous) > maxPreviousCAs {
@@ -146,19 +142,19 @@ func TestPreviousCA_Limits(t *testing.T) {
 // All three files must come from the same version of the Secret.
 func TestReload_ReadsOneSecretVersion(t *testing.T) {
 	dir := t.TempDir()
-	a := newTestCA(t)
-	b := newTestCA(t)
-	certificate, key := a.issue(t, unchanged)
-	mountSecret(t, dir, 1, certificate, key, a.pem())
+	a := certificates.NewAuthority(t, "authority")
+	b := certificates.NewAuthority(t, "authority")
+	certificate, key := a.Issue(role, nil)
+	mountSecret(t, dir, 1, certificate, key, a.PEM)
 	files, err := Open(dir, 0)
 	must(t, err)
-	next, nextKey := b.issue(t, unchanged)
+	next, nextKey := b.Issue(role, nil)
 	// Leave the old key in place, so that reading the files individually would mix two versions.
 	must(t, os.Remove(filepath.Join(dir, KeyFile)))
 	must(t, os.WriteFile(filepath.Join(dir, KeyFile), key, 0o600))
-	mountSecret(t, dir, 2, next, nextKey, b.pem())
+	mountSecret(t, dir, 2, next, nextKey, b.PEM)
 	must(t, files.reload())
-	if leaf := files.current.certificate.Leaf; leaf.CheckSignatureFrom(b.cert) != nil {
+	if _, err := files.current.certificate.Leaf.Verify(x509.VerifyOptions{Roots: b.Pool()}); err != nil {
 		t.Error("certificate is not from the new version of the Secret")
 	}
 }
@@ -167,9 +163,9 @@ func TestReload_ReadsOneSecretVersion(t *testing.T) {
 func TestExpiryMetric(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := newTestCA(t)
-		certificate, key := a.issue(t, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(time.Hour) })
-		mountSecret(t, dir, 1, certificate, key, a.pem())
+		a := certificates.NewAuthority(t, "authority")
+		certificate, key := a.Issue(role, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(time.Hour) })
+		mountSecret(t, dir, 1, certificate, key, a.PEM)
 		files, err := Open(dir, 0)
 		must(t, err)
 		registry := prometheus.NewRegistry()
@@ -185,8 +181,8 @@ func TestExpiryMetric(t *testing.T) {
 		check(time.Hour)
 		time.Sleep(2 * time.Hour)
 		check(-time.Hour)
-		certificate, key = a.issue(t, longLived)
-		mountSecret(t, dir, 2, certificate, key, a.pem())
+		certificate, key = a.Issue(role, longLived)
+		mountSecret(t, dir, 2, certificate, key, a.PEM)
 		time.Sleep(2 * recheckInterval)
 		check(72*time.Hour - 2*recheckInterval)
 	})
