@@ -133,7 +133,7 @@ verify helm test-unit test-race test-chart test-release test-views test-integrat
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
 	@LANES=1 MAKE='$(MAKE)' hack/test/test.sh 'deps build-all helm definitions' \
-		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings overload test-protocols nightly-agent test-plugin test-signing nightly-measure test-library-upgrade e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
+		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn healthy-apps bystander soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings overload test-protocols test-oauth2-proxy test-upstream nightly-agent test-plugin test-signing nightly-measure test-library-upgrade e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
 
 .PHONY: stages
 stages: # Run some stages of test-all and nightly, as the nightly workflow does: make stages STAGES='tenants acceptance,STRICT=1'.

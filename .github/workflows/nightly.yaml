@@ -26,11 +26,11 @@ jobs:
         - name: simulation
           stages: sim nightly-sim mutants
         - name: fuzz
-          stages: fuzz path-readings test-protocols
+          stages: fuzz path-readings test-protocols test-oauth2-proxy test-upstream
         - name: acceptance
           stages: acceptance,QUICK=1 acceptance acceptance,STRICT=1
         - name: outages
-          stages: outages recovery-churn healthy-churn
+          stages: outages recovery-churn healthy-churn healthy-apps bystander
         - name: conformance
           stages: conformance gateway-conformance
         - name: integration

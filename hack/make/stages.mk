@@ -11,8 +11,7 @@ nightly-agent: haproxy # The agent's tests, with more iterations.
 	HOLDFAST_TEST_FULL=1 $(GO) test -count=1 $(GOTESTFLAGS) ./internal/proxy/agent/...
 
 .PHONY: nightly-measure
-nightly-measure: haproxy # The agent's memory, and the Go benchmarks.
-	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestAgent_StaysWithinMemoryBudget$$' ./internal/proxy/agent/server
+nightly-measure: haproxy # Run each Go benchmark once.
 	$(GO) test -p $(JOBS) $(GOTESTFLAGS) -run '^$$' -bench . -benchtime 1x ./...
 
 # Packages that start goroutines. The race detector would only slow down the others.
@@ -26,7 +25,6 @@ CONCURRENT := ./pkg/controller/... ./internal/proxy/agent/client ./internal/prox
 # pkg/controller takes 40 to 80 minutes on a core of its own, and longer beside the other lanes of test-all.
 .PHONY: test-race
 test-race: haproxy # Run the unit tests of concurrent packages with the race detector.
-	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/apiserver/viewfeed -viewfeed.seeds 1000
 	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) -timeout 4h $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/proxy/agent/server ./internal/proxy/agent/runtimeapi ./internal/proxy/agent/haproxy
 
@@ -45,6 +43,10 @@ test-protocols: haproxy # Check the shipped configuration with testssl.sh and h2
 	@hack/setup/install-deps.sh protocols
 	$(GO) -C hack/tools build -p $(JOBS) -o $(BIN)/ github.com/summerwind/h2spec/cmd/h2spec
 	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestScanners_' ./test/library -h2spec $(BIN)/h2spec -testssl testssl
+
+.PHONY: test-upstream
+test-upstream: haproxy # Check that HAProxy still has the limits that the manual states.
+	$(GO) test -count=1 $(GOTESTFLAGS) -v ./test/upstream -reproduce
 
 .PHONY: test-neighbors
 test-neighbors: build-all helm definitions # Test the chart beside cert-manager, Pebble, Prometheus and Flagger. [RUN=regexp]

@@ -28,7 +28,7 @@ type proxy struct{ address, otherAddress string }
 func startProxy(t *testing.T, name string, app http.HandlerFunc, stdout io.Writer) proxy {
 	t.Helper()
 	if !*reproduce {
-		t.Skip("pass -reproduce to run this test")
+		t.Skip("run make test-upstream")
 	}
 
 	server := httptest.NewServer(app)
