@@ -201,6 +201,55 @@ func TestProtections_SpareOtherRewrites(t *testing.T) {
 	})
 }
 
+// The rewriting paths are longer than the expressions, so they stay open while those are closed.
+func TestProtections_RewriteReachesNoUnservedExpression(t *testing.T) {
+	const prefix = "/a-prefix-that-is-rather-long"
+	ingress := func(day int, name, path string, annotations ...string) string {
+		return annotate(typedPathYAML(day, "shop/"+name, hostA, "ImplementationSpecific", path), annotations...)
+	}
+	staff := func(path string) string { return ingress(3, "staff", path, useRegex, officeOnly) }
+	staffRoute := func(hostname string) string {
+		return annotate(httpRouteYAML(3, "shop/staff", hostname, forPattern("/[a-z]+/edit")+toWeb), officeOnly)
+	}
+	strips := ingress(2, "strips", prefix+"/(.*)", "rewrite-target: /$1")
+	stripsRoute := httpRouteYAML(2, "shop/strips", hostA, forPath(prefix)+replacePrefix("/")+toWeb)
+
+	p, base := startGatewayPod(t)
+	base += loginYAML("shop", startLogin(t, respondOK))
+	for name, tc := range map[string]struct {
+		objects string
+		status  int
+	}{
+		"held Ingress":                 {strips + heldMarker + staff("/[a-z]+/edit"), 403},
+		"held edit":                    {strips + staff("/[0-9]+/view") + heldMarker + staff("/[a-z]+/edit"), 403},
+		"unsupported expression":       {strips + staff(`/([a-z]+)\1?/edit`), 403},
+		"expression without use-regex": {strips + ingress(3, "staff", "/[a-z]+/edit", officeOnly), 403},
+		"held route":                   {stripsRoute + heldMarker + staffRoute(hostA), 403},
+		"held route without hostnames": {stripsRoute + heldMarker + staffRoute(""), 403},
+
+		"held edit of another field": {strips + staff("/[0-9]+/view") + heldMarker + staff("/[0-9]+/view"), 200},
+		"other literal starts":       {strips + heldMarker + staff("/(bob|eve)/edit"), 200},
+		"expression for all paths":   {strips + heldMarker + staff("/(.*)"), 200},
+		"another Service":            {strips + heldMarker + strings.Replace(staff("/[a-z]+/edit"), "name: web", "name: login", 1), 200},
+		"fixed target":               {ingress(2, "fixed", prefix, "rewrite-target: /home") + heldMarker + staff("/[a-z]+/edit"), 200},
+		"no rewrite":                 {strips + ingress(2, "plain", prefix+"/ann/edit", useRegex) + heldMarker + staff("/[a-z]+/view"), 200},
+	} {
+		p.deploy(base + tc.objects)
+		p.expect(authCase{name: name, host: hostA, path: prefix + "/ann/edit", status: tc.status})
+	}
+}
+
+func TestGateway_RewriteReachesNoProtectedMethodOfAnyService(t *testing.T) {
+	p, base := startGatewayPod(t)
+	staff := annotate(httpRouteYAML(3, "shop/staff", hostA, "matches: [{method: {method: Delete}}], "+toWeb), officeOnly)
+	p.deploy(base + strings.Replace(staff, "HTTPRoute", "GRPCRoute", 1) +
+		httpRouteYAML(2, "shop/a", hostA, forPath("/api")+replacePrefix("/")+toWeb, forPath("/public")+toWeb))
+	p.expectStatuses(map[string]int{
+		"/shop.Cart/Delete": 403, "/api/shop.Cart/Delete": 403, "/api/shop.Cart/%44elete": 403,
+		"/api/shop.Cart/Add": 200, "/api/shop.Cart/DeleteLater": 200, "/api/Delete": 200, "/public/Delete": 200,
+	})
+}
+
 func TestGateway_ProtectedMatchConcernsOnlyItsService(t *testing.T) {
 	const admin = "queryParams: [{name: admin, value: '1'}]"
 	p, base := startGatewayPod(t)

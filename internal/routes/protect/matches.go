@@ -1,6 +1,8 @@
 package protect
 
 import (
+	"slices"
+
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
@@ -15,12 +17,14 @@ const maxServiceConditions = 256
 func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 	service := draft.Target()
 	e := draft.Path.Expression
+	isVariable := e != nil && !e.IsCatchAll
 	conditions := 0
 	if given := draft.Path.Conditions; given != nil {
+		isVariable = isVariable || given.RPC != ""
 		conditions = len(given.Headers) + len(given.Query)
 	}
 
-	isRewritable := e != nil && !e.IsCatchAll && c.rewrittenServices.Has(service)
+	isRewritable := isVariable && c.rewrittenServices.Has(service)
 	if draft.To == nil || !isRewritable && conditions == 0 {
 		return
 	}
@@ -44,7 +48,7 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 		c.countedMatches.Insert(key)
 		c.serviceConditions[service] += conditions
 	case isRewritable:
-		path.Conditions = nil // refuse all rewrites to the path
+		path.Conditions = &model.Conditions{RPC: path.Conditions.RPC} // refuse all rewrites to the path
 	default:
 		return
 	}
@@ -52,6 +56,24 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 	s.ProtectedMatches = append(s.ProtectedMatches, model.ProtectedMatch{
 		Service: service, ProtectedBy: c.revision.Object, Path: path, Revision: draft.Access.Revision, Closed: draft.IsClosed(),
 	})
+}
+
+// recordUnservedMatch refuses the rewrites to a draft's Service if its expression is not served, and no literal start
+// describes it. For example, while /[a-z]+/edit is held, /strip/(.*) must not be rewritten to /$1.
+func (c closer) recordUnservedMatch(s *site, draft *parse.Draft, literalPrefix string) {
+	e := draft.Path.Expression
+	hasLiteralStart := literalPrefix != "/" || e != nil && (e.IsCatchAll || !slices.Contains(draft.Targets, "/"))
+	service := draft.Target()
+	if hasLiteralStart || draft.To == nil || !c.rewrittenServices.Has(service) {
+		return
+	}
+
+	const patternBytes = 100
+	if c.reserveRow(s, model.Prefix("/"), patternBytes+len(service.Namespace)+len(service.Name)) && !c.pendingBudget.isDryRun {
+		s.ProtectedMatches = append(s.ProtectedMatches, model.ProtectedMatch{
+			Service: service, ProtectedBy: c.revision.Object, Revision: draft.Access.Revision, Closed: draft.IsClosed(), IsUnserved: true,
+		})
+	}
 }
 
 type serviceMatch struct {

@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -53,6 +54,12 @@ func protectedMatchKey(site model.SiteName, m model.ProtectedMatch) string {
 		checkedBy = m.ProtectedBy.Namespace + `/[^|]*/` + m.Revision[:accessDigestBytes]
 	}
 
+	// The namespace of the route precedes a Service of another namespace.
+	start := fmt.Sprintf(`(*LF)(?m)\A(?:[^/|]*+/)?%s/%s\|%s\|(?!%s\|)[^|]*+\|`, m.Service.Namespace, m.Service.Name, host, checkedBy)
+	if m.IsUnserved {
+		return start + `.*+\n.` // the second line is not empty
+	}
+
 	e := ExpressionOf(m.Path)
 	path := e.Pattern
 	if m.Path.Expression != nil {
@@ -63,17 +70,23 @@ func protectedMatchKey(site model.SiteName, m model.ProtectedMatch) string {
 		path = fmt.Sprintf("(?=%s).{%d}|(?!.{%[2]d})%s", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1, path)
 	}
 
-	anyReading := anyReadingOf(m.Path.Conditions)
-	routersReading := patternOf(m.Path.Conditions)
+	// The description of the request has the gRPC method of the path before its rewrite.
+	conditions := *cmp.Or(m.Path.Conditions, &model.Conditions{})
+	if conditions.RPC != "" {
+		path = `/[^/\n]*+/` + urlpath.QuoteLiteral(conditions.RPC) + `(?![^/\n])`
+		conditions.RPC = ""
+	}
+
+	anyReading := anyReadingOf(&conditions)
+	routersReading := patternOf(&conditions)
 	if len(anyReading+routersReading) > model.MaxProtectedMatchBytes {
 		// Without its conditions, the row refuses all rewrites to the path.
 		anyReading = ""
 		routersReading = ""
 	}
 
-	// The namespace of the route precedes a Service of another namespace.
-	return fmt.Sprintf(`(*LF)(?m)\A(?:[^/|]*+/)?%s/%s\|%s\|(?!%s\|)[^|]*+\|(?=(?<path>(?i)%s)).*+\n%s(?=.*+\n%s)(?!(?=$|(?&path)).*+\n(?=(?&path))%s)`,
-		m.Service.Namespace, m.Service.Name, host, checkedBy, path, conditionsMark, anyReading, routersReading)
+	return start + fmt.Sprintf(`(?=(?<path>(?i)%s)).*+\n%s(?=.*+\n%s)(?!(?=$|(?&path)).*+\n(?=(?&path))%s)`,
+		path, conditionsMark, anyReading, routersReading)
 }
 
 // quotedPunctuation matches the characters of a quoted header name that CGI, PHP or WSGI turn into underscores.
