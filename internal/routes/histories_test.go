@@ -41,6 +41,52 @@ func TestHistories(t *testing.T) {
 	}
 }
 
+// Release 0.1.0 let names overlap. It stored no refusals, no catch-alls, and no owners of the names that redirect.
+func TestUpgrade_KeepsOwnersOfOverlappingNames(t *testing.T) {
+	for name, tc := range map[string]struct {
+		objects, storedHosts string
+		receivers            map[string]string
+	}{
+		"a host below the wildcard of an Ingress": {
+			"Ingress t *.x.test, Ingress u a.x.test", `{"t": ["*.x.test"], "u": ["a.x.test"]}`,
+			map[string]string{"a.x.test": "u", "b.x.test": "t"},
+		},
+		"wildcards and hosts of all kinds": {
+			"HTTPRoute t a.e.x.test, Ingress u *.x.test, HTTPRoute v *.test", `{"gateway:t": ["a.e.x.test"], "gateway:v": ["*.test"], "u": ["*.x.test"]}`,
+			map[string]string{"a.e.x.test": "t", "a.x.test": "u", "x.test": "v"},
+		},
+		"a name that redirects": {
+			"redirectingIngress t x.test, Ingress u *.test", `{"t": ["x.test"], "u": ["*.test"]}`,
+			map[string]string{"x.test": "t", "www.x.test": "t", "y.test": "u"},
+		},
+		"a rule for a name that would redirect": {
+			"redirectingIngress t x.test, Ingress u www.x.test", `{"t": ["x.test"], "u": ["www.x.test"]}`,
+			map[string]string{"x.test": "t", "www.x.test": "u"},
+		},
+		"an older claim below a wildcard": {
+			"Ingress v a.x.test, Ingress t *.x.test, Ingress u a.x.test", `{"t": ["*.x.test"], "u": ["a.x.test"]}`,
+			map[string]string{"a.x.test": "u", "b.x.test": "t"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			outcomes := []byte(`{"MinReaderVersion": 4, "Classes": null, "Hosts": ` + tc.storedHosts + "}")
+			for render := range 2 {
+				in, options := decodeInput(t, documentsOf(t, tc.objects))
+				addWebServices(in)
+				in.Owners, _ = recordedOwners(outcomes)
+
+				result := decide(t, in, options)
+				for host, want := range tc.receivers {
+					if got := receiverOf(result, host); got != want {
+						t.Errorf("render %d: %s goes to %s, want %s", render+1, host, got, want)
+					}
+				}
+				outcomes = EncodeOutcomes(result, StoredTemplate{})
+			}
+		})
+	}
+}
+
 // documentsOf expands one line of a history. An object keeps its name if its host is edited.
 func documentsOf(t *testing.T, objects string) (documents []string) {
 	const (

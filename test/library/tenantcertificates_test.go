@@ -47,6 +47,9 @@ func TestCertificates_WildcardReplacesNoCertificateBelowIt(t *testing.T) {
 	few := routes[:strings.Index(routes, httpRouteYAML(1, "team0/r100", hostOf(100), toWeb))]
 	wildcardIngress := tlsIngressYAML("evil", appsWildcard, "tls")
 	wildcardRoute := httpRouteYAML(9, "evil/wildcard", appsWildcard, toWeb) + httpRouteYAML(9, "evil/own", "evil.apps.example.org", toWeb)
+	wildcardSet := strings.Replace(gatewayYAML(httpListener), "spec: {", "spec: {allowedListeners: {namespaces: {from: All}}, ", 1) +
+		"---\n{apiVersion: gateway.networking.k8s.io/v1, kind: ListenerSet, metadata: {namespace: evil, name: site}, " +
+		"spec: {parentRef: {namespace: edge, name: public}, listeners: [" + withHostname(httpsListener, appsWildcard) + "]}}\n"
 
 	const withDefault = "tls.defaultCertificate: {namespace: edge, name: tls}"
 	secrets := []*unstructured.Unstructured{
@@ -70,6 +73,9 @@ func TestCertificates_WildcardReplacesNoCertificateBelowIt(t *testing.T) {
 		},
 		"hosts on the default certificate": {
 			objects: strings.ReplaceAll(withoutTLS, "plain-", "") + wildcardIngress, protected: hosts, reportedOn: "Ingress evil/site",
+		},
+		"a ListenerSet above hosts on the default certificate": {
+			objects: strings.ReplaceAll(withoutTLS, "plain-", "") + wildcardSet, protected: hosts, reportedOn: "ListenerSet evil/site",
 		},
 		"below a listed wildcard, hosts without a certificate do not use up the filters": {
 			objects: listenerWithSecrets("edge") + withoutTLS + few + wildcardIngress, protected: 100, isListed: true,
