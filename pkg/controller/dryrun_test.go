@@ -231,6 +231,22 @@ func TestDryRun_ComparesDependenciesWithCluster(t *testing.T) {
 	})
 }
 
+func TestDryRun_FailsIfServedIngressGetsNoExistingClass(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.restart()
+		withClass := func(key, class string) string {
+			return manifestOf("Ingress", key, "", "ingressClassName: "+class+", rules: ["+rule("shop.example", "/", "web")+"]")
+		}
+		const otherClass = "---\n{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: other}, spec: {controller: example.com/other}}"
+		const failure = "Ingress shop/web would not be served, because no IngressClass matches it"
+
+		s.expectDryRun(s.dryRun(withClass("shop/web", "holdfsat"), ""), dryrun.WouldFail, failure)
+		s.expectDryRun(s.dryRunOn(s.pluginCluster("ingressclasses"), withClass("shop/web", "holdfsat"), ""), dryrun.NotChecked, failure)
+		s.expectDryRun(s.dryRun(withClass("shop/web", "other")+otherClass, ""), dryrun.Changes, "removed shop.example/")
+		s.expectDryRun(s.dryRun(withClass("shop/new", "gce"), ""), dryrun.NoChange, "not meant for this fleet")
+	})
+}
+
 func TestDryRun_AgreesWithGate(t *testing.T) {
 	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -247,6 +248,31 @@ func (r *run) compareProblems(before, after []model.Problem) {
 
 	for _, name := range sets.List(unserved) {
 		r.fail(name + " would not be served as declared; see its new problems")
+	}
+}
+
+// checkClasses reports the Ingresses that the fleet serves, and that no controller would serve afterwards. Only a
+// cluster shows which classes exist.
+func (r *run) checkClasses(before, after *rendering) {
+	if r.Cluster == nil {
+		return
+	}
+
+	left := before.ownObjects().Difference(after.ownObjects())
+	if len(left) == 0 {
+		return
+	}
+
+	proposed := r.watchedObjects(after)
+	var classes []string
+	for _, class := range proposed.Classes {
+		classes = append(classes, class.Name)
+	}
+
+	for _, i := range proposed.Ingresses {
+		if name := parse.ObjectOf(i); left.Has(name) && !parse.HasClass(i, classes, proposed.Classes) {
+			r.fail(name.String() + " would not be served, because no IngressClass matches it; set spec.ingressClassName to an existing class")
+		}
 	}
 }
 

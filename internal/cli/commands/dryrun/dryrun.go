@@ -187,6 +187,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	}
 
 	r.compareProblems(before.allProblems(), after.allProblems())
+	r.checkClasses(before, after)
 	r.noteUnservedInputs(before)
 	r.noteOtherFleets(after)
 }
