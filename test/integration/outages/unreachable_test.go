@@ -262,9 +262,12 @@ func TestServedRoutes_ReportNoHealthyApplication(t *testing.T) {
 		broken := s.newSite(tenant, "broken")
 		s.put(ingresses, broken.manifest())
 		s.awaitStates("the applications are deployed", setupLimit, "Served", broken.name)
-		owncluster.Eventually(s.t, "earlier changes are stored", setupLimit, func(context.Context) error {
-			return checkOnlyPeriodicWrites(time.Now().Add(-10 * time.Second))
-		})
+		isQuiet := func(context.Context) error { return checkOnlyPeriodicWrites(time.Now().Add(-10 * time.Second)) }
+		owncluster.Eventually(s.t, "earlier changes are stored", setupLimit, isQuiet)
+
+		// The leader can drop an earlier checkpoint as late as its next verification, which follows after a minute.
+		time.Sleep(time.Minute)
+		owncluster.Eventually(s.t, "earlier checkpoints are dropped", setupLimit, isQuiet)
 
 		// 2. Send requests, and change endpoints.
 		reported := sets.New[string]()
