@@ -11,7 +11,8 @@
 #	hack/e2e/nodes.sh lose | boot NODE   cut a node's network and power, or start it again
 #	hack/e2e/nodes.sh logs DIRECTORY     copy the logs of the nodes
 #
-# K8S selects the Kubernetes version. Packages are cached in HOLDFAST_NODE_PACKAGES.
+# K8S selects the Kubernetes version of conda-forge. K8S=source compiles the newer one that hack/devcluster requires.
+# Packages are cached in HOLDFAST_NODE_PACKAGES.
 set -euo pipefail
 
 self=$(realpath "$0")
@@ -61,8 +62,14 @@ download() (
 	exec 8>lock && flock 8
 	if [[ ! -f $version/complete ]]; then
 		rm -rf "./$version"
-		micromamba create -qy -p "$PWD/$version" --override-channels -c conda-forge kubernetes-{server,node,client}="$version" coredns
+		local wanted=(coredns)
+		[[ $version == source ]] || wanted+=(kubernetes-{server,node,client}"=$version")
+		micromamba create -qy -p "$PWD/$version" --override-channels -c conda-forge "${wanted[@]}"
 		touch "$version/complete"
+	fi
+	if [[ $version == source ]]; then
+		local module=${self%/*}/../devcluster
+		go -C "$module" build -ldflags "$(<"$module/ldflags")" -o "$PWD/source/bin/" k8s.io/kubernetes/cmd/kube{ctl,let,-apiserver,-controller-manager,-proxy,-scheduler}
 	fi
 	[[ ! -f deb/usr/sbin/xtables-nft-multi ]] || return 0
 	rm -rf apt && mkdir -p apt/lists/partial && cd apt
@@ -202,6 +209,7 @@ node_main() {
 		imageGCHighThresholdPercent: 100
 		evictionHard: {nodefs.available: 0%}
 	END
+	[[ $version != source ]] || echo 'failCgroupV1: false' >>/run/kubelet.yaml
 	# A node cannot reach the host, so it serves the host's registry storage at the same loopback address.
 	[[ ! -f registry.yml ]] || PATH=$state daemon docker-registry serve registry.yml
 	PATH=/run/iptables:$PATH daemon containerd -c /run/containerd.toml

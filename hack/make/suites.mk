@@ -53,5 +53,5 @@ test-integration: build-all $(if $(QUICK),,definitions etcd-tools) ## Run the in
 
 # Without CONTEXT, e2e creates its own nodes, of Kubernetes version K8S. With QUICK=1, it is skipped if it cannot.
 .PHONY: e2e
-e2e: check-push $(if $(CONTEXT),,deps definitions) helm kubectl-retained ## Test the chart and the images under real kubelets. [K8S=1.34.3] [CONTEXT=name REGISTRY=host/path]
+e2e: check-push $(if $(CONTEXT),,deps definitions) helm kubectl-retained ## Test the chart and the images under real kubelets. [K8S=1.34.3|source] [CONTEXT=name REGISTRY=host/path]
 	@hack/e2e/e2e.sh $(if $(QUICK),--if-possible 'Installation|HelmUpgrade|WrongImageTag|RenderBlockedAfterCrash','$(RUN)')
