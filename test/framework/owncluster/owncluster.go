@@ -140,6 +140,8 @@ func (c Cluster) prepare(ctx context.Context) error {
 	steps := [][]string{
 		{"kubectl", "apply", "--server-side", "-k", crds},
 		{"kubectl", "wait", "--for=condition=Established", "--timeout=60s", "crd", "--all"},
+		// In Kubernetes 1.37, deleting a CRD can hang for minutes if its objects were never listed.
+		{"kubectl", "get", "-A", "haproxycfgs,haproxycrtlistfiles,haproxygeneralfiles,haproxymapfiles,haproxytemplateconfigs"},
 	}
 	for _, namespace := range c.Namespaces {
 		steps = append(steps, []string{"kubectl", "create", "namespace", namespace})
