@@ -63,6 +63,25 @@ func TestDecide_WildcardCertificateExcludesListenerWithoutRoutes(t *testing.T) {
 	}
 }
 
+// The listener's certificate is not valid for the victim's host, which relies on the default one. A stranger's hosts have
+// RSA certificates, so they must be excluded too.
+func TestDecide_StrangerCannotGiveHostAnInvalidCertificate(t *testing.T) {
+	ofGateway := secretOf(t, "edge/tls", 2027, "route.x.example")
+	ofStranger := secretOf(t, "evil/tls", 2027, "*.x.example")
+	ofStranger.Pair.Algorithm = x509.RSA
+
+	in, options := decodeInput(t, []string{gatewayLine(listenerWithSecrets("*.x.example", ofGateway))})
+	crowd := numbered(1000, "2 evil/i%[1]d host-%[1]d.x.example tls:tls:host-%[1]d.x.example", ";")
+	in.Ingresses = inputOf(t, "1 victim/web the-victims-host.x.example;"+crowd).Ingresses
+	in.Secrets = []*secrets.Secret{ofGateway, ofStranger}
+	options.GatewayAPI = &v1alpha1.GatewayAPI{Class: "holdfast"}
+
+	line := decide(t, in, options).Certificates[0].String()
+	if !strings.HasPrefix(line, "ssl/edge_tls.pem *.x.example") || !strings.Contains(line, " !the-victims-host.x.example") {
+		t.Errorf("the listener's line does not exclude the victim's host: %.200s", line)
+	}
+}
+
 // Capacity does not count the names in a certificate, and a tenant can change them at any time.
 func TestDecide_LimitsNamesFromTenantsCertificates(t *testing.T) {
 	var large []*secrets.Secret

@@ -40,8 +40,8 @@ func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]c
 }
 
 // excludedHosts returns the hosts below a wildcard that must not get its certificate c. The urgent ones would lose their
-// own certificate, or get the wildcard's client CA. The wildcard of a Gateway's own listener is meant for the routes of all
-// namespaces, so their hosts do not count as foreign.
+// own certificate, get one that is not valid for them, or get the wildcard's client CA. The wildcard of a Gateway's own
+// listener is meant for the routes of all namespaces, so their hosts do not count as foreign.
 //
 // HAProxy prefers a wildcard's ECDSA certificate to a host's RSA certificate. The crt-list entry of a wildcard
 // therefore excludes such hosts, including the hostname of a Gateway's listener that no route names.
@@ -55,9 +55,10 @@ func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]c
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
 		isExposed := !hasSameKeyType && (len(chosen[below]) > 0 || hasClientCA)
 		isForeign := d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (isOfTenant || d.Hosts.BelongsToIngresses(below))
+		getsInvalid := isForeign && len(chosen[below]) == 0 && !c.isDefault && !c.pair.Covers(below)
 
 		switch {
-		case isExposed && (hasClientCA || replaces(c, chosen[below])):
+		case getsInvalid, isExposed && (hasClientCA || replaces(c, chosen[below])):
 			urgent = append(urgent, below)
 		case isExposed, isForeign:
 			others = append(others, below)
