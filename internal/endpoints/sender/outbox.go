@@ -46,7 +46,11 @@ type topic struct {
 
 // newOutbox returns the outbox for a new subscription. It does not repeat the answers that previous has sent.
 func newOutbox(topics stream.Topics, previous *outbox) *outbox {
-	o := &outbox{byKey: map[endpoints.Key]*topic{}, byService: map[cache.ObjectName][]*topic{}, byNamespace: map[string]*tenant{}}
+	o := &outbox{
+		byKey:       make(map[endpoints.Key]*topic, len(topics)),
+		byService:   make(map[cache.ObjectName][]*topic, len(topics)),
+		byNamespace: map[string]*tenant{},
+	}
 	for _, given := range slices.SortedFunc(slices.Values(topics), compareTopics) {
 		key := given.Key
 		if o.byKey[key] != nil {

@@ -35,7 +35,7 @@ func ParseCRTListLine(text string) CRTListLine {
 	// 1. Split the line at the first pair of brackets.
 	before, rest, isOpened := strings.Cut(text, "[")
 	inside, after, isClosed := strings.Cut(rest, "]")
-	words := appendCRTListWords(nil, before)
+	words := appendCRTListWords(make([]string, 0, 2), before)
 	optionsStart := len(words)
 	words = appendCRTListWords(words, inside)
 	optionsEnd := len(words)
@@ -58,7 +58,7 @@ func ParseCRTListLine(text string) CRTListLine {
 }
 
 func appendCRTListWords(words []string, text string) []string {
-	isSeparator := func(r rune) bool { return strings.ContainsRune(CRTListSeparators, r) }
+	isSeparator := func(r rune) bool { return (r <= ' ' || r == '[' || r == ']') && strings.ContainsRune(CRTListSeparators, r) }
 	return slices.AppendSeq(words, strings.FieldsFuncSeq(text, isSeparator))
 }
 
@@ -103,8 +103,7 @@ func (l CRTListLine) String() string {
 // IsPlainPath reports whether a path is safe as a CLI argument without escaping.
 func IsPlainPath(path string) bool {
 	for i, c := range path {
-		isSeparator := i > 0 && strings.ContainsRune("_./-", c)
-		if !textutil.IsAlphanumeric(c) && !isSeparator {
+		if !textutil.IsAlphanumeric(c) && (i == 0 || !strings.ContainsRune("_./-", c)) {
 			return false
 		}
 	}

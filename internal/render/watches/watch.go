@@ -73,6 +73,9 @@ type watch struct {
 	hadCreateVerb bool
 	// entries are those of the last call of list, or nil if an object has changed since.
 	entries []*entry
+	// listed is the result of that call, and included has the groups that its filter chose.
+	listed   []*unstructured.Unstructured
+	included map[render.Group]bool
 	// wantedGroups has the groups of those entries. A value is true once any snapshot has included the group, so that the
 	// snapshots of two template revisions do not pack each other's inputs.
 	wantedGroups map[render.Group]bool
@@ -472,7 +475,8 @@ func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*un
 func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstructured) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.entries == nil {
+	hasChanged := w.entries == nil
+	if hasChanged {
 		w.readEntries()
 	}
 
@@ -480,6 +484,10 @@ func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstr
 	for group, wasWanted := range w.wantedGroups {
 		included[group] = filter.Includes(group)
 		w.wantedGroups[group] = wasWanted || included[group]
+	}
+
+	if !hasChanged && maps.Equal(included, w.included) {
+		return w.listed
 	}
 
 	for _, e := range w.entries {
@@ -490,7 +498,9 @@ func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstr
 			e.pack()
 		}
 	}
-	return slices.Clip(objects)
+	w.listed = slices.Clip(objects)
+	w.included = included
+	return w.listed
 }
 
 // groups returns the groups of the objects that the last call of list has seen, whether or not it included them.

@@ -2,10 +2,10 @@ package inputstore
 
 import (
 	"bytes"
-	"compress/gzip"
 	"fmt"
 	"sync"
 
+	"github.com/klauspost/compress/gzip"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
