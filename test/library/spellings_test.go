@@ -242,12 +242,20 @@ func TestProtections_RewriteReachesNoUnservedExpression(t *testing.T) {
 func TestGateway_RewriteReachesNoProtectedMethodOfAnyService(t *testing.T) {
 	p, base := startGatewayPod(t)
 	staff := annotate(httpRouteYAML(3, "shop/staff", hostA, "matches: [{method: {method: Delete}}], "+toWeb), officeOnly)
-	p.deploy(base + strings.Replace(staff, "HTTPRoute", "GRPCRoute", 1) +
-		httpRouteYAML(2, "shop/a", hostA, forPath("/api")+replacePrefix("/")+toWeb, forPath("/public")+toWeb))
-	p.expectStatuses(map[string]int{
-		"/shop.Cart/Delete": 403, "/api/shop.Cart/Delete": 403, "/api/shop.Cart/%44elete": 403,
-		"/api/shop.Cart/Add": 200, "/api/shop.Cart/DeleteLater": 200, "/api/Delete": 200, "/public/Delete": 200,
-	})
+	staff = strings.Replace(staff, "HTTPRoute", "GRPCRoute", 1)
+	open := httpRouteYAML(2, "shop/a", hostA, forPath("/api")+replacePrefix("/")+toWeb, forPath("/public")+toWeb)
+	for name, objects := range map[string]string{
+		"served":    staff,
+		"held":      heldMarker + staff,
+		"held edit": strings.Replace(staff, "Delete", "Drop", 1) + heldMarker + staff,
+	} {
+		t.Log(name)
+		p.deploy(base + open + objects)
+		p.expectStatuses(map[string]int{
+			"/shop.Cart/Delete": 403, "/api/shop.Cart/Delete": 403, "/api/shop.Cart/%44elete": 403,
+			"/api/shop.Cart/Add": 200, "/api/shop.Cart/DeleteLater": 200, "/api/Delete": 200, "/public/Delete": 200,
+		})
+	}
 }
 
 func TestGateway_ProtectedMatchConcernsOnlyItsService(t *testing.T) {

@@ -29,9 +29,14 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 		return
 	}
 
+	if c.isPending {
+		c.recordPendingMethod(s, draft)
+		return
+	}
+
 	// Only the paths that a served revision routes count toward the capacity and the limit on backtracking.
 	route := s.byKey[draft.Key()]
-	if c.isPending || c.pendingBudget.isDryRun || route == nil || route.Rank != c.rank {
+	if c.pendingBudget.isDryRun || route == nil || route.Rank != c.rank {
 		return
 	}
 
@@ -53,9 +58,16 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 		return
 	}
 
-	s.ProtectedMatches = append(s.ProtectedMatches, model.ProtectedMatch{
-		Service: service, ProtectedBy: c.revision.Object, Path: path, Revision: draft.Access.Revision, Closed: draft.IsClosed(),
-	})
+	s.ProtectedMatches = append(s.ProtectedMatches, c.protectedMatch(draft, path))
+}
+
+// recordPendingMethod refuses the rewrites to a held gRPC method without a service, whatever its other conditions are.
+func (c closer) recordPendingMethod(s *site, draft *parse.Draft) {
+	if given := draft.Path.Conditions; given != nil && given.RPC != "" && c.rewrittenServices.Has(draft.Target()) {
+		path := model.Prefix("/")
+		path.Conditions = &model.Conditions{RPC: given.RPC}
+		c.addMatchIfRoom(s, path, c.protectedMatch(draft, path))
+	}
 }
 
 // recordUnservedMatch refuses the rewrites to a draft's Service if its expression is not served, and no literal start
@@ -63,16 +75,26 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 func (c closer) recordUnservedMatch(s *site, draft *parse.Draft, literalPrefix string) {
 	e := draft.Path.Expression
 	hasLiteralStart := literalPrefix != "/" || e != nil && (e.IsCatchAll || !slices.Contains(draft.Targets, "/"))
-	service := draft.Target()
-	if hasLiteralStart || draft.To == nil || !c.rewrittenServices.Has(service) {
+	if hasLiteralStart || draft.To == nil || !c.rewrittenServices.Has(draft.Target()) {
 		return
 	}
 
+	match := c.protectedMatch(draft, model.Path{})
+	match.IsUnserved = true
+	c.addMatchIfRoom(s, model.Prefix("/"), match)
+}
+
+func (c closer) protectedMatch(draft *parse.Draft, path model.Path) model.ProtectedMatch {
+	return model.ProtectedMatch{
+		Service: draft.Target(), ProtectedBy: c.revision.Object, Path: path, Revision: draft.Access.Revision, Closed: draft.IsClosed(),
+	}
+}
+
+// addMatchIfRoom adds a match that the capacity has not counted. Without room, path overflows.
+func (c closer) addMatchIfRoom(s *site, path model.Path, match model.ProtectedMatch) {
 	const patternBytes = 100
-	if c.reserveRow(s, model.Prefix("/"), patternBytes+len(service.Namespace)+len(service.Name)) && !c.pendingBudget.isDryRun {
-		s.ProtectedMatches = append(s.ProtectedMatches, model.ProtectedMatch{
-			Service: service, ProtectedBy: c.revision.Object, Revision: draft.Access.Revision, Closed: draft.IsClosed(), IsUnserved: true,
-		})
+	if c.reserveRow(s, path, patternBytes+len(match.Service.Namespace)+len(match.Service.Name)) && !c.pendingBudget.isDryRun {
+		s.ProtectedMatches = append(s.ProtectedMatches, match)
 	}
 }
 

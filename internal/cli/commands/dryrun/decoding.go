@@ -21,7 +21,7 @@ import (
 )
 
 // checkFields reports the manifests of watched kinds that kubectl apply would refuse for an unknown field or a wrong type.
-// An unknown kind is only not checked, because a newer cluster may have it.
+// An unknown kind is reported as skipped and does not fail, because a newer cluster may have it.
 func (r *run) checkFields() {
 	scheme := runtime.NewScheme()
 	utilruntime.Must(new(runtime.NewSchemeBuilder(corev1.AddToScheme, networkingv1.AddToScheme, gatewayv1.Install)).AddToScheme(scheme))

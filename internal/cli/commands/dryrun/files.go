@@ -127,7 +127,7 @@ func ReadManifests(f *source.Files) (Manifests, error) {
 	err := r.ReadPaths(f.Paths, f.Stdin, manifests.OpenCheckout)
 	m.Unread = r.Unread
 
-	// An edit of a generator's values counts as an edit of the generator.
+	// A HelmRelease, for example, can read its values from a ConfigMap. An edit of that ConfigMap counts as an edit of its reader.
 	for o, content := range m.digests {
 		values := dependencyOf(o)
 		if name := readers[model.Object{Kind: values.Kind, Name: values.Name}]; name != "" {
