@@ -139,6 +139,7 @@ func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
 		{"Kustomization", "[a.yaml]", "[]", 2, "pass the rendered output"},
 		{"unknown field", "rules:", "rule:", 4, "Ingress a/a is invalid: unknown field spec.rule;"},
 		{"wrong case", "pathType", "pathtype", 4, "unknown field spec.rules[0].http.paths[0].pathtype;"},
+		{"no type of path", "pathType: Prefix", "pathType: null", 4, "Ingress a/a is invalid: spec.rules[0].http.paths[0].pathType is missing;"},
 		{"quoted port", "number: 80", "number: '80'", 4, "backend.service.port.number has unexpected type string"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

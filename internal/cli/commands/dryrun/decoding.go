@@ -20,8 +20,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// checkFields reports the manifests of watched kinds that kubectl apply would refuse for an unknown field or a wrong type.
-// An unknown kind is reported as skipped and does not fail, because a newer cluster may have it.
+// checkFields reports the manifests of watched kinds that kubectl apply would refuse for an unknown field, a wrong type
+// or a missing pathType. An unknown kind is reported as skipped and does not fail, because a newer cluster may have it.
 func (r *run) checkFields() {
 	scheme := runtime.NewScheme()
 	utilruntime.Must(new(runtime.NewSchemeBuilder(corev1.AddToScheme, networkingv1.AddToScheme, gatewayv1.Install)).AddToScheme(scheme))
@@ -57,8 +57,29 @@ func (r *run) checkFields() {
 		if len(fields) > 0 && !equality.Semantic.DeepEqual(base[id], o) {
 			r.report.Failures = append(r.report.Failures,
 				fmt.Sprintf("%s is invalid: unknown field %s; correct its name", id, textutil.List(fields, maxListed)))
+		} else if field := missingPathType(typed); field != "" {
+			r.report.Failures = append(r.report.Failures, fmt.Sprintf("%s is invalid: %s is missing; add it", id, field))
 		}
 	}
+}
+
+// missingPathType returns the first pathType that an Ingress lacks, or "". The render would assume a default.
+func missingPathType(o runtime.Object) string {
+	ingress, isIngress := o.(*networkingv1.Ingress)
+	if !isIngress {
+		return ""
+	}
+
+	isUntyped := func(path networkingv1.HTTPIngressPath) bool { return path.PathType == nil }
+	for i, rule := range ingress.Spec.Rules {
+		if rule.HTTP == nil {
+			continue
+		}
+		if at := slices.IndexFunc(rule.HTTP.Paths, isUntyped); at >= 0 {
+			return fmt.Sprintf("spec.rules[%d].http.paths[%d].pathType", i, at)
+		}
+	}
+	return ""
 }
 
 // watchedKinds returns the names of the kinds that either template watches.
