@@ -1,7 +1,6 @@
 package inputstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +31,9 @@ const (
 	verifyInterval = time.Minute
 	// maxWriteAttempts bounds the retries of one Secret after conflicts.
 	maxWriteAttempts = 3
+	// concurrentWrites is the number of Secrets that are written at once. A deployment waits for them, and usually has
+	// one for each changed namespace, an index and a delta.
+	concurrentWrites = 8
 )
 
 // retryBackoff paces the attempts after an error. It starts short, because a successor would lack the
@@ -152,27 +154,48 @@ func (s *Store) syncInputs(ctx context.Context) error {
 func (s *Store) writeParts(
 	ctx context.Context, desired *parts, alreadyStored sets.Set[string], hasFreshList bool,
 ) (written sets.Set[string], failures map[string]error) {
-	checkTerm := sync.OnceValue(func() error { return s.term.Check(ctx) })
-	written = sets.New[string]()
-	failures = map[string]error{}
-	var forbidden error
+	type attempt struct {
+		part
+		secret *corev1.Secret
+		err    error
+	}
+	var attempts []*attempt
 	for _, p := range desired.all {
 		secret := s.listed[secretName(s.template, p.reference)]
-		if alreadyStored.Has(p.reference) && (!hasFreshList || s.verifyOnce(secret, p.reference)) {
-			continue
+		if !alreadyStored.Has(p.reference) || hasFreshList && !s.verifyOnce(secret, p.reference) {
+			attempts = append(attempts, &attempt{part: p, secret: secret})
 		}
+	}
 
-		err := cmp.Or(forbidden, checkTerm())
-		if err == nil {
-			err = s.write(ctx, secret, p)
+	// refusal fails the remaining parts without a request.
+	var refusal error
+	if len(attempts) > 0 {
+		refusal = s.term.Check(ctx)
+	}
+
+	written = sets.New[string]()
+	failures = map[string]error{}
+	for group := range slices.Chunk(attempts, concurrentWrites) {
+		var writes sync.WaitGroup
+		for _, a := range group {
+			if a.err = refusal; a.err == nil {
+				writes.Go(func() { a.secret, a.err = s.write(ctx, a.secret, a.part) })
+			}
 		}
-		if apierrors.IsForbidden(err) {
-			forbidden = err // a full quota would refuse the other parts too
-		}
-		if err != nil {
-			failures[p.reference] = err
-		} else {
-			written.Insert(p.reference)
+		writes.Wait()
+
+		for _, a := range group {
+			if apierrors.IsForbidden(a.err) {
+				refusal = a.err // a full quota would refuse the other parts too
+			}
+			if a.err != nil {
+				failures[a.reference] = a.err
+				continue
+			}
+
+			written.Insert(a.reference)
+			s.listed[a.secret.Name] = a.secret
+			s.intact.Delete(a.secret.Name)
 		}
 	}
 	return written, failures
@@ -217,17 +240,12 @@ func (s *Store) verifyOnce(secret *corev1.Secret, reference string) bool {
 
 // write makes sure that a part's Secret exists and is intact, and that a delayed deletion cannot
 // remove it. secret is its last known state, or nil.
-func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err error) {
+func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (_ *corev1.Secret, err error) {
 	for range maxWriteAttempts {
 		secret, err = s.createOrClaim(ctx, secret, p)
-		if err == nil {
-			s.listed[secret.Name] = secret
-			s.intact.Delete(secret.Name)
-		}
-
 		isOutdated := apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err)
 		if !isOutdated {
-			return err
+			return secret, err
 		}
 
 		var getErr error
@@ -235,10 +253,10 @@ func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err e
 		if apierrors.IsNotFound(getErr) {
 			secret = nil
 		} else if getErr != nil {
-			return errors.Join(err, getErr)
+			return nil, errors.Join(err, getErr)
 		}
 	}
-	return err
+	return nil, err
 }
 
 // createOrClaim claims an intact Secret by giving it a new random annotation. It replaces a damaged one, and creates

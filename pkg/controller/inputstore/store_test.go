@@ -241,6 +241,26 @@ func TestStore_ChangeWritesOnlyItsPieceAndTheIndex(t *testing.T) {
 	})
 }
 
+// A busy tenant slows the API server, and must not add a round trip to the changes of others.
+func TestStore_ChangesOfSeveralNamespacesWaitForOneRoundTrip(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		s.Save(t.Context(), withObjects())
+		synctest.Wait()
+
+		const latency = 100 * time.Millisecond
+		f.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error {
+			time.Sleep(latency)
+			return nil
+		}})
+		started := time.Now()
+		refs, problems := s.Save(t.Context(), withObjects(object("Ingress", "busy", "web", "1"), object("Ingress", "quiet", "web", "1")))
+		if took := time.Since(started); took != latency || refs.Index == "" {
+			t.Errorf("Save() = %+v, %q after %s; want an index after %s", refs, problems, took, latency)
+		}
+	})
+}
+
 // Without the key, a signed position would be discarded as forged.
 func TestStore_RetriesUnreadableKeyForSignedOrigin(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
