@@ -256,6 +256,24 @@ func TestGateway_RewriteReachesNoProtectedMethodOfAnyService(t *testing.T) {
 			"/api/shop.Cart/Add": 200, "/api/shop.Cart/DeleteLater": 200, "/api/Delete": 200, "/public/Delete": 200,
 		})
 	}
+
+	const unsupported = "Delete}, headers: [{type: RegularExpression, name: role, value: a.*}]"
+	p.deploy(base + open + strings.Replace(staff, "Delete}", unsupported, 1))
+	p.expectStatuses(map[string]int{"/shop.Cart/Delete": 500, "/api/shop.Cart/Delete": 403, "/public/Delete": 200})
+}
+
+// An edit has little room for its rows. If they did not fit, the namespace's other routes would be closed.
+func TestGateway_HeldEditOfManyMethodsClosesNoOtherRoute(t *testing.T) {
+	var rules []string
+	for i := range 15 {
+		rules = append(rules, fmt.Sprintf("matches: [{method: {method: Delete%d}}, {method: {method: Drop%[1]d}}], %s", i, toWeb))
+	}
+
+	p, base := startGatewayPod(t)
+	staff := strings.Replace(annotate(httpRouteYAML(3, "shop/staff", hostA, rules...), officeOnly), "HTTPRoute", "GRPCRoute", 1)
+	open := httpRouteYAML(2, "shop/a", hostA, forPath("/api")+replacePrefix("/")+toWeb)
+	p.deploy(base + open + staff + heldMarker + staff)
+	p.expectStatuses(map[string]int{"/api/shop.Cart/Delete7": 403, "/api/shop.Cart/Add": 200})
 }
 
 func TestGateway_ProtectedMatchConcernsOnlyItsService(t *testing.T) {

@@ -29,19 +29,26 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 		return
 	}
 
+	own := ownMatch{object: c.revision.Object, serviceMatch: serviceMatch{service: service, Key: draft.Key()}}
 	if c.isPending {
-		c.recordPendingMethod(s, draft)
+		if !c.servedMatches.Has(own) {
+			c.recordPendingMethod(s, draft)
+		}
 		return
 	}
 
 	// Only the paths that a served revision routes count toward the capacity and the limit on backtracking.
-	route := s.byKey[draft.Key()]
-	if c.pendingBudget.isDryRun || route == nil || route.Rank != c.rank {
+	if route := s.byKey[draft.Key()]; route == nil || route.Rank != c.rank {
+		return
+	}
+
+	c.servedMatches.Insert(own)
+	if c.pendingBudget.isDryRun {
 		return
 	}
 
 	// A match usually has the same row for both schemes, which counts once.
-	key := serviceMatch{service: service, Key: draft.Key()}
+	key := own.serviceMatch
 	key.Site = model.HostSite(s.Name.Host)
 	if c.countedMatches.Has(key) {
 		conditions = 0
@@ -61,17 +68,18 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 	s.ProtectedMatches = append(s.ProtectedMatches, c.protectedMatch(draft, path))
 }
 
-// recordPendingMethod refuses the rewrites to a held gRPC method without a service, whatever its other conditions are.
+// recordPendingMethod handles a pending gRPC match that names only a method, such as Delete. It refuses the rewrites to
+// that method, whatever the other conditions are.
 func (c closer) recordPendingMethod(s *site, draft *parse.Draft) {
 	if given := draft.Path.Conditions; given != nil && given.RPC != "" && c.rewrittenServices.Has(draft.Target()) {
 		path := model.Prefix("/")
 		path.Conditions = &model.Conditions{RPC: given.RPC}
-		c.addMatchIfRoom(s, path, c.protectedMatch(draft, path))
+		c.addMatchIfRoom(s, c.protectedMatch(draft, path))
 	}
 }
 
-// recordUnservedMatch refuses the rewrites to a draft's Service if its expression is not served, and no literal start
-// describes it. For example, while /[a-z]+/edit is held, /strip/(.*) must not be rewritten to /$1.
+// recordUnservedMatch refuses the rewrites to a draft's Service if its expression or match is not served, and no literal
+// start describes it. For example, while /[a-z]+/edit is held, /strip/(.*) must not be rewritten to /$1.
 func (c closer) recordUnservedMatch(s *site, draft *parse.Draft, literalPrefix string) {
 	e := draft.Path.Expression
 	hasLiteralStart := literalPrefix != "/" || e != nil && (e.IsCatchAll || !slices.Contains(draft.Targets, "/"))
@@ -81,7 +89,7 @@ func (c closer) recordUnservedMatch(s *site, draft *parse.Draft, literalPrefix s
 
 	match := c.protectedMatch(draft, model.Path{})
 	match.IsUnserved = true
-	c.addMatchIfRoom(s, model.Prefix("/"), match)
+	c.addMatchIfRoom(s, match)
 }
 
 func (c closer) protectedMatch(draft *parse.Draft, path model.Path) model.ProtectedMatch {
@@ -90,10 +98,14 @@ func (c closer) protectedMatch(draft *parse.Draft, path model.Path) model.Protec
 	}
 }
 
-// addMatchIfRoom adds a match that the capacity has not counted. Without room, path overflows.
-func (c closer) addMatchIfRoom(s *site, path model.Path, match model.ProtectedMatch) {
+// addMatchIfRoom adds a match that the capacity has not counted. Without room, it records an overflow for "/".
+func (c closer) addMatchIfRoom(s *site, match model.ProtectedMatch) {
 	const patternBytes = 100
-	if c.reserveRow(s, path, patternBytes+len(match.Service.Namespace)+len(match.Service.Name)) && !c.pendingBudget.isDryRun {
+	bytes := patternBytes + len(match.Service.Namespace) + len(match.Service.Name)
+	if match.Path.Conditions != nil {
+		bytes += patternBytes + match.Path.Conditions.Bytes()
+	}
+	if c.reserveRow(s, model.Prefix("/"), bytes) && !c.pendingBudget.isDryRun {
 		s.ProtectedMatches = append(s.ProtectedMatches, match)
 	}
 }
@@ -101,4 +113,9 @@ func (c closer) addMatchIfRoom(s *site, path model.Path, match model.ProtectedMa
 type serviceMatch struct {
 	service model.Object
 	model.Key
+}
+
+type ownMatch struct {
+	object model.Object
+	serviceMatch
 }
