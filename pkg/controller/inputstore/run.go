@@ -32,7 +32,7 @@ const (
 	// maxWriteAttempts bounds the retries of one Secret after conflicts.
 	maxWriteAttempts = 3
 	// concurrentWrites is the number of Secrets that are written at once. A deployment waits for them, and usually has
-	// one for each changed namespace, an index and a delta.
+	// its changed pieces, an index and a delta.
 	concurrentWrites = 8
 )
 
@@ -175,7 +175,7 @@ func (s *Store) writeParts(
 
 	written = sets.New[string]()
 	failures = map[string]error{}
-	for group := range slices.Chunk(attempts, concurrentWrites) {
+	for group := range slices.Chunk(attempts, s.writesAtOnce) {
 		var writes sync.WaitGroup
 		for _, a := range group {
 			if a.err = refusal; a.err == nil {
@@ -187,6 +187,7 @@ func (s *Store) writeParts(
 		for _, a := range group {
 			if apierrors.IsForbidden(a.err) {
 				refusal = a.err // a full quota would refuse the other parts too
+				s.writesAtOnce = 1
 			}
 			if a.err != nil {
 				failures[a.reference] = a.err

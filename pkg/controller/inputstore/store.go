@@ -59,6 +59,9 @@ type Store struct {
 	// listed are the template's Secrets by name, as of listedAt and this store's later writes. Only Run uses them.
 	listed   map[string]*corev1.Secret
 	listedAt time.Time
+	// writesAtOnce drops from concurrentWrites to 1 once a write is forbidden, so that the rest of a quota goes to the
+	// parts in their order, and to the delta last. Only Run uses it.
+	writesAtOnce int
 	// intact has the names of the listed Secrets whose listed version has been verified. Only Run uses it.
 	intact sets.Set[string]
 
@@ -98,14 +101,15 @@ func (r result) equal(other result) bool {
 // New returns a store for the Secrets of template.
 func New(secrets corev1client.SecretInterface, template *v1alpha1.HAProxyTemplateConfig, term Term) *Store {
 	return &Store{
-		secrets:  secrets,
-		template: template,
-		term:     term,
-		loaded:   make(chan struct{}),
-		wake:     wakeup.New(),
-		changed:  wakeup.New(),
-		listed:   map[string]*corev1.Secret{},
-		stored:   sets.New[string](),
+		writesAtOnce: concurrentWrites,
+		secrets:      secrets,
+		template:     template,
+		term:         term,
+		loaded:       make(chan struct{}),
+		wake:         wakeup.New(),
+		changed:      wakeup.New(),
+		listed:       map[string]*corev1.Secret{},
+		stored:       sets.New[string](),
 	}
 }
 

@@ -10,10 +10,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
@@ -257,6 +260,37 @@ func TestStore_ChangesOfSeveralNamespacesWaitForOneRoundTrip(t *testing.T) {
 		refs, problems := s.Save(t.Context(), withObjects(object("Ingress", "busy", "web", "1"), object("Ingress", "quiet", "web", "1")))
 		if took := time.Since(started); took != latency || refs.Index == "" {
 			t.Errorf("Save() = %+v, %q after %s; want an index after %s", refs, problems, took, latency)
+		}
+	})
+}
+
+// The delta comes last, because a successor needs it less than the inputs.
+func TestStore_InputsGetTheRestOfAFullQuota(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		s.Save(t.Context(), withObjects())
+		synctest.Wait()
+
+		var inFlight, mostInFlight atomic.Int32
+		var isFull atomic.Bool
+		f.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error {
+			if isFull.Load() {
+				return apierrors.NewForbidden(corev1.Resource("secrets"), "", errors.New("exceeded quota"))
+			}
+			mostInFlight.Store(max(mostInFlight.Load(), inFlight.Add(1)))
+			defer inFlight.Add(-1)
+			time.Sleep(time.Millisecond)
+			return nil
+		}})
+		state := withObjects(object("Ingress", "shop", "web", "1"))
+		state.Delta = []byte("delta")
+		isFull.Store(true)
+		s.Save(t.Context(), state)
+		isFull.Store(false)
+		time.Sleep(time.Second)
+
+		if refs, _ := s.Save(t.Context(), state); refs.Index == "" || mostInFlight.Load() != 1 {
+			t.Errorf("the retry stored the index %q with %d requests at once; want an index, and one request at a time", refs.Index, mostInFlight.Load())
 		}
 	})
 }
