@@ -83,7 +83,7 @@ func (r *refusalScenario) provoke(row refusalCase) {
 // awaitRefusal waits for a refusal event that contains the reason and all names.
 func (r *refusalScenario) awaitRefusal(reason string, names ...string) {
 	r.t.Helper()
-	text := r.awaitEvent(eventUnavailable, append(names, " "+reason+": ")...)
+	text := r.awaitEvent(eventUnavailable, append(names, reason+": ")...)
 	r.t.Logf("event: %s", text)
 }
 
