@@ -1,6 +1,7 @@
 package inputstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -186,7 +187,8 @@ func (s *Store) writeParts(
 
 		for _, a := range group {
 			if apierrors.IsForbidden(a.err) {
-				refusal = a.err // a full quota would refuse the other parts too
+				refusal = cmp.Or(refusal, a.err) // a full quota would refuse the other parts too
+				a.err = refusal                  // a retry then reports the same problem, and causes no second event
 				s.writesAtOnce = 1
 			}
 			if a.err != nil {
