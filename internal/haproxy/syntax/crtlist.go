@@ -58,7 +58,9 @@ func ParseCRTListLine(text string) CRTListLine {
 }
 
 func appendCRTListWords(words []string, text string) []string {
-	isSeparator := func(r rune) bool { return (r <= ' ' || r == '[' || r == ']') && strings.ContainsRune(CRTListSeparators, r) }
+	isSeparator := func(r rune) bool {
+		return (r <= ' ' || r == '[' || r == ']') && strings.ContainsRune(CRTListSeparators, r)
+	}
 	return slices.AppendSeq(words, strings.FieldsFuncSeq(text, isSeparator))
 }
 
