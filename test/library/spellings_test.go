@@ -262,7 +262,7 @@ func TestGateway_RewriteReachesNoProtectedMethodOfAnyService(t *testing.T) {
 	p.expectStatuses(map[string]int{"/shop.Cart/Delete": 500, "/api/shop.Cart/Delete": 403, "/public/Delete": 200})
 }
 
-// An edit has little room for its rows. If they did not fit, the namespace's other routes would be closed.
+// The rows that close a held edit's methods count against a limit. Beyond it, the namespace's other routes are closed too.
 func TestGateway_HeldEditOfManyMethodsClosesNoOtherRoute(t *testing.T) {
 	var rules []string
 	for i := range 15 {

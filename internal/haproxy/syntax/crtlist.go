@@ -3,6 +3,7 @@ package syntax
 import (
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
@@ -57,10 +58,16 @@ func ParseCRTListLine(text string) CRTListLine {
 	return line
 }
 
-func appendCRTListWords(words []string, text string) []string {
-	isSeparator := func(r rune) bool {
-		return (r <= ' ' || r == '[' || r == ']') && strings.ContainsRune(CRTListSeparators, r)
+// isCRTListSeparator is CRTListSeparators as a table, because each change parses a line for every certificate.
+var isCRTListSeparator = func() (table [utf8.RuneSelf]bool) {
+	for _, r := range CRTListSeparators {
+		table[r] = true
 	}
+	return table
+}()
+
+func appendCRTListWords(words []string, text string) []string {
+	isSeparator := func(r rune) bool { return r < utf8.RuneSelf && isCRTListSeparator[r] }
 	return slices.AppendSeq(words, strings.FieldsFuncSeq(text, isSeparator))
 }
 

@@ -169,7 +169,17 @@ func (o *Prepared) patchFor(current *api.State, previous *Prepared) *api.Patch {
 	if previous == nil || !current.AppliedPlanStored || current.AppliedPlanProof != previous.planProof {
 		return nil
 	}
+	return o.patchFrom(previous)
+}
+
+func (o *Prepared) patchFrom(previous *Prepared) *api.Patch {
 	return o.patches.get(previous.planProof, func() *api.Patch { return api.NewPatch(previous.content(), o.content()) })
+}
+
+// PrepareFrom computes in advance what a pod that runs previous will be sent.
+func (o *Prepared) PrepareFrom(previous *Prepared) {
+	o.patchFrom(previous)
+	o.operationsFrom(previous.Plan, previous.planProof)
 }
 
 func (o *Prepared) content() api.Content {

@@ -29,7 +29,7 @@ func (s *Store) ReleaseDelta() {
 	s.referenced.Delete(s.desired.deltaReference)
 	s.lastSave.stored.Delete(s.desired.deltaReference)
 	s.state.Delta = nil
-	s.desired = encodeParts(s.state, s.desired)
+	s.desired = encodeParts(s.state, s.desired.encodings)
 	s.wake.Raise()
 }
 

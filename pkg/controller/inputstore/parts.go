@@ -1,7 +1,6 @@
 package inputstore
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // maxHTTPResources bounds the references in the intent.
@@ -30,8 +28,9 @@ func newPart(what string, content []byte) part {
 
 // parts is the encoded form of a State. It is immutable.
 type parts struct {
-	encoding
-	all []part
+	// encodings has the objects of the intended output and, if there are any, the proven ones.
+	encodings []*encoding
+	all       []part
 	// refs is what the intent records if all parts are stored.
 	refs fencing.InputRefs
 	// indexes maps the reference of each index to those of the pieces that it lists.
@@ -42,14 +41,13 @@ type parts struct {
 	problems []string
 }
 
-// encodeParts reuses what it can of previous, which may be nil.
-func encodeParts(state State, previous *parts) *parts {
-	known := &cmp.Or(previous, &parts{}).encoding
-	p := &parts{encoding: encoding{entries: make(map[watchedObject]*entry, len(known.entries))}, indexes: map[string][]string{}}
-	p.hashes = state.Hashes
-	p.refs = p.addInputs(state.InputContent, state.Held, known)
+// encodeParts reuses what it can of known.
+func encodeParts(state State, known []*encoding) *parts {
+	objects := encoder{known: slices.Clip(known), hashes: state.Hashes}
+	p := &parts{indexes: map[string][]string{}}
+	p.refs = p.addInputs(state.InputContent, objects.encode(state.Objects, state.Held))
 	if state.Proven != nil {
-		p.refs.Proven = new(p.addInputs(*state.Proven, state.Held, known))
+		p.refs.Proven = new(p.addInputs(*state.Proven, objects.encode(state.Proven.Objects, state.Held)))
 		p.refs.Proven.PlanID = state.Proven.PlanID
 	}
 	if state.Delta != nil {
@@ -58,8 +56,8 @@ func encodeParts(state State, previous *parts) *parts {
 	return p
 }
 
-// addInputs adds the parts for one set of inputs, and returns their references. known is the previous State's encoding.
-func (p *parts) addInputs(in InputContent, held []queue.Held, known *encoding) fencing.InputRefs {
+// addInputs adds the parts for one set of inputs, and returns their references. objects is the encoding of in.Objects.
+func (p *parts) addInputs(in InputContent, objects *encoding) fencing.InputRefs {
 	refs := fencing.InputRefs{HTTPResources: map[string]string{}, Override: in.Override}
 	refs.Template = p.add(newPart("the template", in.Template.content))
 	for i, url := range slices.Sorted(maps.Keys(in.HTTPResources)) {
@@ -71,8 +69,9 @@ func (p *parts) addInputs(in InputContent, held []queue.Held, known *encoding) f
 		refs.HTTPResources[url] = p.add(newPart("an HTTP resource", []byte(in.HTTPResources[url])))
 	}
 
+	p.encodings = append(p.encodings, objects)
 	index := []string{}
-	for _, piece := range p.piecesOf(in.Objects, held, known) {
+	for _, piece := range objects.pieces {
 		index = append(index, p.add(piece.part))
 		for _, namespace := range piece.omittedNamespaces {
 			p.addProblem("cannot store the objects of namespace %s: their names and hashes exceed %d KiB; "+

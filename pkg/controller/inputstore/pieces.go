@@ -88,45 +88,65 @@ type watchedObject struct {
 	object   *queue.Object
 }
 
-// encoding remembers the results of encoding one State, so that the next one encodes only what has changed.
+// encoding is one set of objects with their held changes, and its pieces. It is immutable.
 type encoding struct {
+	objects render.Snapshot
+	held    []queue.Held
 	entries map[watchedObject]*entry
 	pieces  []*piece
-	hashes  queue.Hashes
 }
 
-// piecesOf encodes objects and their held changes. HTTP resources are stored separately, if they may be retained.
-func (c *encoding) piecesOf(objects render.Snapshot, held []queue.Held, previous *encoding) (pieces []*piece) {
-	for _, bucket := range c.entriesByBucket(objects, held, previous) {
+// encoder encodes only what differs from the encodings that it knows.
+type encoder struct {
+	known  []*encoding
+	hashes queue.Hashes
+}
+
+// encode leaves out HTTP resources, which are stored separately if they may be retained.
+func (c *encoder) encode(objects render.Snapshot, held []queue.Held) *encoding {
+	size := 0
+	for _, known := range c.known {
+		if sameObjects(known.objects, objects) && sameHeld(known.held, held) {
+			return known
+		}
+		size = max(size, len(known.entries))
+	}
+
+	e := &encoding{objects: maps.Clone(objects), held: slices.Clone(held), entries: make(map[watchedObject]*entry, size)}
+	for _, bucket := range c.entriesByBucket(e) {
 		for _, entries := range shard(bucket) {
 			if len(entries) > 0 {
-				pieces = append(pieces, c.pieceOf(entries, previous))
+				e.pieces = append(e.pieces, c.pieceOf(entries))
 			}
 		}
 	}
-	return pieces
+
+	c.known = append(c.known, e)
+	return e
 }
 
 // entriesByBucket returns an entry for each object, which also records its held change. A held change without an
-// object, such as a held creation, gets an entry of its own.
-func (c *encoding) entriesByBucket(objects render.Snapshot, held []queue.Held, previous *encoding) [buckets][]*entry {
+// object, such as a held creation, gets an entry of its own. It fills in.entries.
+func (c *encoder) entriesByBucket(in *encoding) [buckets][]*entry {
 	var byBucket [buckets][]*entry
 	add := func(e *entry) {
 		at := crc32.ChecksumIEEE([]byte(e.Namespace)) % buckets
 		byBucket[at] = append(byBucket[at], e)
 	}
-	unmatched := make(map[queue.Key]queue.Held, len(held))
-	for _, h := range held {
+	unmatched := make(map[queue.Key]queue.Held, len(in.held))
+	for _, h := range in.held {
 		unmatched[h.Key] = h
 	}
 
-	for resource, kind := range objects {
+	for resource, kind := range in.objects {
 		if resource == render.DocumentResource {
 			continue
 		}
 
 		for _, o := range kind.Objects {
-			e := c.entryOf(watchedObject{resource, o}, previous)
+			key := watchedObject{resource, o}
+			e := c.entryOf(key)
+			in.entries[key] = e
 			if h, isHeld := unmatched[e.key()]; isHeld {
 				delete(unmatched, h.Key)
 				e = withHold(*e, h)
@@ -177,21 +197,22 @@ func withHold(e entry, h queue.Held) *entry {
 }
 
 // entryOf returns the entry for a revision, from the cache if possible.
-func (c *encoding) entryOf(key watchedObject, previous *encoding) *entry {
-	e := cmp.Or(c.entries[key], previous.entries[key])
-	if e == nil {
-		o := key.object
-		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID()}
-		if storesContent(e, o) {
-			content, hash := queue.EncodeContent(o)
-			e.Object = rawJSON(content)
-			e.Hash = hash
-		} else {
-			e.Hash = c.hashes.ContentHash(o)
+func (c *encoder) entryOf(key watchedObject) *entry {
+	for _, known := range c.known {
+		if e := known.entries[key]; e != nil {
+			return e
 		}
 	}
 
-	c.entries[key] = e
+	o := key.object
+	e := &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID()}
+	if storesContent(e, o) {
+		content, hash := queue.EncodeContent(o)
+		e.Object = rawJSON(content)
+		e.Hash = hash
+	} else {
+		e.Hash = c.hashes.ContentHash(o)
+	}
 	return e
 }
 
@@ -212,8 +233,11 @@ func storesContent(e *entry, o *queue.Object) bool {
 
 // pieceOf returns the piece for a set of entries. It reuses a known piece with the same pointers or with equal
 // values.
-func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
-	known := slices.Concat(c.pieces, previous.pieces)
+func (c *encoder) pieceOf(entries []*entry) *piece {
+	var known []*piece
+	for _, e := range c.known {
+		known = append(known, e.pieces...)
+	}
 
 	// Most buckets are unchanged, and need no sorting.
 	at := slices.IndexFunc(known, func(p *piece) bool { return len(p.entries) == len(entries) && p.members.HasAll(entries...) })
@@ -224,15 +248,10 @@ func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
 		})
 	}
 
-	var p *piece
-	if at >= 0 {
-		p = known[at]
-	} else {
-		p = newPiece(entries)
+	if at < 0 {
+		return newPiece(entries)
 	}
-
-	c.pieces = append(c.pieces, p)
-	return p
+	return known[at]
 }
 
 // newPiece encodes sorted entries. While the result is too large, the largest namespace loses half of its content or,

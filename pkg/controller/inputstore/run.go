@@ -155,11 +155,6 @@ func (s *Store) syncInputs(ctx context.Context) error {
 func (s *Store) writeParts(
 	ctx context.Context, desired *parts, alreadyStored sets.Set[string], hasFreshList bool,
 ) (written sets.Set[string], failures map[string]error) {
-	type attempt struct {
-		part
-		secret *corev1.Secret
-		err    error
-	}
 	var attempts []*attempt
 	for _, p := range desired.all {
 		secret := s.listed[secretName(s.template, p.reference)]
@@ -168,14 +163,35 @@ func (s *Store) writeParts(
 		}
 	}
 
-	// refusal fails the remaining parts without a request.
-	var refusal error
 	if len(attempts) > 0 {
-		refusal = s.term.Check(ctx)
+		s.writeAll(ctx, attempts)
 	}
 
 	written = sets.New[string]()
 	failures = map[string]error{}
+	for _, a := range attempts {
+		if a.err != nil {
+			failures[a.reference] = a.err
+			continue
+		}
+
+		written.Insert(a.reference)
+		s.listed[a.secret.Name] = a.secret
+		s.intact.Delete(a.secret.Name)
+	}
+	return written, failures
+}
+
+// attempt is the write of one part. secret is its last known state, or nil.
+type attempt struct {
+	part
+	secret *corev1.Secret
+	err    error
+}
+
+// writeAll sets the secret or the error of each attempt.
+func (s *Store) writeAll(ctx context.Context, attempts []*attempt) {
+	refusal := s.term.Check(ctx) // fails the remaining attempts without a request
 	for group := range slices.Chunk(attempts, s.writesAtOnce) {
 		var writes sync.WaitGroup
 		for _, a := range group {
@@ -191,17 +207,8 @@ func (s *Store) writeParts(
 				a.err = refusal                  // a retry then reports the same problem, and causes no second event
 				s.writesAtOnce = 1
 			}
-			if a.err != nil {
-				failures[a.reference] = a.err
-				continue
-			}
-
-			written.Insert(a.reference)
-			s.listed[a.secret.Name] = a.secret
-			s.intact.Delete(a.secret.Name)
 		}
 	}
-	return written, failures
 }
 
 // list updates s.listed. A Secret that has changed since it was last seen leaves s.intact, so it is verified again.

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -64,6 +65,8 @@ type Store struct {
 	writesAtOnce int
 	// intact has the names of the listed Secrets whose listed version has been verified. Only Run uses it.
 	intact sets.Set[string]
+	// encodings are those of the last Save, and of a later Prepare. Only their caller uses them.
+	encodings []*encoding
 
 	mu  sync.Mutex
 	key []byte
@@ -153,6 +156,16 @@ func (s *Store) Save(ctx context.Context, state State) (refs fencing.InputRefs, 
 	return s.desired.storedRefs(s.desired.refs, s.lastSave.stored), s.lastSave.problems
 }
 
+// Prepare encodes the objects that the next Save will probably get, so that it is faster. It sends no request. Call it
+// from the same goroutine as Save.
+func (s *Store) Prepare(objects render.Snapshot) {
+	if s.desired == nil {
+		return // the first Save has Hashes that spare it most of the work
+	}
+	saved := slices.Clip(s.desired.encodings)
+	s.encodings = append(saved, (&encoder{known: saved}).encode(objects, s.state.Held))
+}
+
 // setDesired returns the channel that Save must wait for, or nil.
 func (s *Store) setDesired(state State) <-chan struct{} {
 	s.mu.Lock()
@@ -162,7 +175,8 @@ func (s *Store) setDesired(state State) <-chan struct{} {
 	}
 
 	s.state = state
-	s.desired = encodeParts(state, s.desired)
+	s.desired = encodeParts(state, s.encodings)
+	s.encodings = s.desired.encodings
 	s.attempted = make(chan struct{})
 	s.wake.Raise()
 	complete := s.key != nil && len(s.currentResult().stored) == len(s.desired.all)

@@ -264,7 +264,7 @@ func TestStore_ChangesOfSeveralNamespacesWaitForOneRoundTrip(t *testing.T) {
 	})
 }
 
-// The delta comes last, because a successor needs it less than the inputs.
+// If a quota has no room for both, a successor needs the inputs more than the delta.
 func TestStore_InputsGetTheRestOfAFullQuota(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
 		s, _ := f.start("leader", fencing.Intent{})
@@ -325,16 +325,49 @@ func TestEncodeParts_ChangeInLargeNamespaceRewritesASmallPart(t *testing.T) {
 	for i := range 2 * maxBucketEntries {
 		objects = append(objects, object("Ingress", "web", fmt.Sprint("app", i), "1"))
 	}
-	before := encodeParts(withObjects(objects[1:]...), nil)
+	before := encodeParts(withObjects(objects[1:]...), nil).encodings
 	var all, rewritten int
-	for _, p := range encodeParts(withObjects(objects...), before).pieces {
+	for _, p := range encodeParts(withObjects(objects...), before).encodings[0].pieces {
 		all += len(p.entries)
-		if !slices.Contains(before.pieces, p) {
+		if !slices.Contains(before[0].pieces, p) {
 			rewritten += len(p.entries)
 		}
 	}
 	if all != len(objects) || rewritten > all/10 {
 		t.Errorf("rewrote %d of %d entries, want at most a tenth of %d", rewritten, all, len(objects))
+	}
+}
+
+func TestStore_PrepareDoesNotChangeWhatIsSaved(t *testing.T) {
+	web := object("Ingress", "shop", "web", "1")
+	prepared := withObjects(web, object("Ingress", "shop", "api", "1"))
+	withHeld := prepared
+	creation := render.ObjectChange{Key: queue.Key{Resource: "ingresses", Namespace: "shop", Name: "new"}}
+	withHeld.Held = []queue.Held{{ObjectChange: creation, Reason: "Invalid", Hash: "1"}}
+	for name, c := range map[string]struct {
+		saved    State
+		isReused bool
+	}{
+		"the same objects":  {saved: prepared, isReused: true},
+		"another revision":  {saved: withObjects(web, object("Ingress", "shop", "api", "2"))},
+		"a new held change": {saved: withHeld},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, f *fixture) {
+				s, _ := f.start("leader", fencing.Intent{})
+				s.Save(t.Context(), withObjects(web))
+				s.Prepare(prepared.Objects)
+				inAdvance := s.encodings[len(s.encodings)-1]
+
+				refs, _ := s.Save(t.Context(), c.saved)
+				if want := encodeParts(c.saved, nil).refs.Index; refs.Index != want {
+					t.Errorf("got the index %q, want %q", refs.Index, want)
+				}
+				if isReused := slices.Contains(s.encodings, inAdvance); isReused != c.isReused {
+					t.Errorf("got isReused %t, want %t", isReused, c.isReused)
+				}
+			})
+		})
 	}
 }
 

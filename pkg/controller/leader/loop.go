@@ -348,6 +348,12 @@ func (l *loop) startCheck(untilDrain context.Context, effect queue.Check) {
 		case <-ctx.Done():
 		}
 	})
+
+	// Most outputs pass, so use the wait to prepare the deployment.
+	if l.intent.current != nil {
+		l.store.Prepare(effect.Attempt.Objects)
+		effect.Output.Prepared.PrepareFrom(l.intent.current)
+	}
 }
 
 // cancelCheck cancels a check's context and forgets the check. It returns false if that was already done.
