@@ -70,7 +70,7 @@ func (r *rawJSON) UnmarshalJSON(raw []byte) error {
 // piece is the encoded form of one bucket, or of one of its shards. It is immutable.
 type piece struct {
 	entries []*entry
-	// members holds the same pointers as entries, so that pieceOf can recognize an unchanged piece without sorting.
+	// members holds the same pointers as entries, so that knownPiece can recognize an unchanged piece without sorting.
 	members sets.Set[*entry]
 	// part is the content of the Secret. Unlike entries, it lacks whatever newPiece had to drop.
 	part
@@ -100,9 +100,11 @@ type encoding struct {
 type encoder struct {
 	known  []*encoding
 	hashes queue.Hashes
+	// refusesLarge makes encode return nil instead of a new piece that may need compressing to learn whether it fits.
+	refusesLarge bool
 }
 
-// encode leaves out HTTP resources, which are stored separately if they may be retained.
+// encode adds its result to c.known. It leaves out HTTP resources, which are stored separately if they may be retained.
 func (c *encoder) encode(objects render.Snapshot, held []queue.Held) *encoding {
 	size := 0
 	for _, known := range c.known {
@@ -115,9 +117,18 @@ func (c *encoder) encode(objects render.Snapshot, held []queue.Held) *encoding {
 	e := &encoding{objects: maps.Clone(objects), held: slices.Clone(held), entries: make(map[watchedObject]*entry, size)}
 	for _, bucket := range c.entriesByBucket(e) {
 		for _, entries := range shard(bucket) {
-			if len(entries) > 0 {
-				e.pieces = append(e.pieces, c.pieceOf(entries))
+			if len(entries) == 0 {
+				continue
 			}
+
+			p := c.knownPiece(entries)
+			if p == nil && c.refusesLarge && contentBytes(entries) > maxPieceBytes {
+				return nil
+			}
+			if p == nil {
+				p = newPiece(entries)
+			}
+			e.pieces = append(e.pieces, p)
 		}
 	}
 
@@ -175,19 +186,24 @@ func shard(bucket []*entry) [][]*entry {
 	}
 
 	byShard := make([][]*entry, shards)
-	size := 0
 	for _, e := range bucket {
 		at := crc32.ChecksumIEEE([]byte(e.Name)) % shards
 		byShard[at] = append(byShard[at], e)
-		size += len(e.Object)
 	}
 
 	// newPiece applies the size limits to each piece separately. Leave an oversized bucket in one piece, so that it is cut
 	// down to those limits. As shards, it could store that much in each of them.
-	if size > maxPieceJSONBytes {
+	if contentBytes(bucket) > maxPieceJSONBytes {
 		return [][]*entry{bucket}
 	}
 	return byShard
+}
+
+func contentBytes(entries []*entry) (size int) {
+	for _, e := range entries {
+		size += len(e.Object)
+	}
+	return size
 }
 
 func withHold(e entry, h queue.Held) *entry {
@@ -231,9 +247,8 @@ func storesContent(e *entry, o *queue.Object) bool {
 	return e.Kind != "Secret" // its content is confidential
 }
 
-// pieceOf returns the piece for a set of entries. It reuses a known piece with the same pointers or with equal
-// values.
-func (c *encoder) pieceOf(entries []*entry) *piece {
+// knownPiece returns a piece with the same pointers or with equal values. Otherwise it sorts entries and returns nil.
+func (c *encoder) knownPiece(entries []*entry) *piece {
 	var known []*piece
 	for _, e := range c.known {
 		known = append(known, e.pieces...)
@@ -249,7 +264,7 @@ func (c *encoder) pieceOf(entries []*entry) *piece {
 	}
 
 	if at < 0 {
-		return newPiece(entries)
+		return nil
 	}
 	return known[at]
 }

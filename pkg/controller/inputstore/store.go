@@ -36,7 +36,7 @@ type Term interface {
 	SignAgain(ctx context.Context) error
 }
 
-// Store reads and writes the Secrets of one template during one term. Load, Save and Recorded must
+// Store reads and writes the Secrets of one template during one term. Load, Prepare, Save and Recorded must
 // be called from one goroutine. The other methods are safe for concurrent use.
 //
 // A State is stored as parts, one in each Secret. A part is identified by its reference, the SHA-256 of its content.
@@ -156,14 +156,15 @@ func (s *Store) Save(ctx context.Context, state State) (refs fencing.InputRefs, 
 	return s.desired.storedRefs(s.desired.refs, s.lastSave.stored), s.lastSave.problems
 }
 
-// Prepare encodes the objects that the next Save will probably get, so that it is faster. It sends no request. Call it
-// from the same goroutine as Save.
+// Prepare encodes the objects that the next Save will probably get, so that it is faster. It sends no request. It does
+// nothing if a large piece has changed, because a tenant could then slow the leader with edits that are never deployed.
 func (s *Store) Prepare(objects render.Snapshot) {
 	if s.desired == nil {
 		return // the first Save has Hashes that spare it most of the work
 	}
-	saved := slices.Clip(s.desired.encodings)
-	s.encodings = append(saved, (&encoder{known: saved}).encode(objects, s.state.Held))
+	c := encoder{known: slices.Clip(s.desired.encodings), refusesLarge: true}
+	c.encode(objects, s.state.Held)
+	s.encodings = c.known
 }
 
 // setDesired returns the channel that Save must wait for, or nil.

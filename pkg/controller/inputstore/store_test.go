@@ -371,6 +371,18 @@ func TestStore_PrepareDoesNotChangeWhatIsSaved(t *testing.T) {
 	}
 }
 
+// Otherwise each edit that HAProxy refuses would make the leader compress the namespace several times.
+func TestStore_PrepareSkipsALargePiece(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		s.Save(t.Context(), withObjects())
+		s.Prepare(withObjects(object("Ingress", "flood", "web", strings.Repeat("x", maxPieceBytes))).Objects)
+		if !slices.Equal(s.encodings, s.desired.encodings) {
+			t.Error("the piece was encoded in advance")
+		}
+	})
+}
+
 func TestStore_OversizedNamespaceCostsItsNeighborNothing(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
 		neighbor := "n"
