@@ -14,8 +14,8 @@ type checker interface {
 	onChange(c fakeapi.Change)
 	// onSend is called when a request enters the network.
 	onSend(i *item)
-	// onReply is called when a response from the API server reaches its process.
-	onReply(process, target string, body []byte)
+	// onReply is called when the API server's response to a request reaches its process.
+	onReply(request *item, body []byte)
 	// onApply is called when an apply reaches its pod.
 	onApply(process, pod string, m *api.Manifest)
 	// onLoad is called when a pod loads an output. The fleet's lock is held.
@@ -33,7 +33,7 @@ type noopChecker struct{}
 
 func (noopChecker) onChange(fakeapi.Change)               {}
 func (noopChecker) onSend(*item)                          {}
-func (noopChecker) onReply(string, string, []byte)        {}
+func (noopChecker) onReply(*item, []byte)                 {}
 func (noopChecker) onApply(string, string, *api.Manifest) {}
 func (noopChecker) onLoad(load)                           {}
 func (noopChecker) onAcknowledge(string, *api.Manifest)   {}
@@ -92,7 +92,7 @@ func newCheckers(w *world) []checker {
 		&canaryChecker{w: w, passed: map[string][]inputs{}, attempted: map[string]string{}},
 		&libraryChecker{w: w},
 		&latchChecker{w: w, ordinary: map[string]*v1alpha1.HAProxyCfg{}, blocked: map[string]int{}},
-		&retentionChecker{w: w, leases: leases, pointers: pointers},
+		newRetentionChecker(w, pointers),
 		&takeoverCounter{w: w},
 		w.counter,
 	}

@@ -101,7 +101,8 @@
 //     Ingress, and never returns to an edit that the rollback has undone. The schedules with an Ingress test that at their end.
 //   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.
 //   - retention: a promotion never drops the checkpoint that the intent names, the parent of its delta, or the checkpoint
-//     that was newest before.
+//     that was newest before. An output that is rendered again while a promotion is in flight counts as a new one, and
+//     gets its checkpoint after its next receipt.
 //   - recovery: outside strict mode, a new pod starts after all controllers crash at any step of a change, unless no pod
 //     can load the intended output. Every second schedule tests that. After other faults, a blocked leader must start
 //     new pods if the checkpoint or the delta is intact, HAProxy accepts it, no pod is ahead, and the store was not restored.

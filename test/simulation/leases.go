@@ -248,12 +248,12 @@ type electionRead struct {
 	step  int
 }
 
-func (c *writeChecker) onReply(process, target string, body []byte) {
-	if target != readElection {
+func (c *writeChecker) onReply(request *item, body []byte) {
+	if request.target != readElection {
 		return
 	}
 	if lease := decode[coordinationv1.Lease](body); lease.Name == electionName {
-		c.lastRead[process] = electionRead{convert.ElectionLease(lease), c.w.step}
+		c.lastRead[request.process] = electionRead{convert.ElectionLease(lease), c.w.step}
 	}
 }
 

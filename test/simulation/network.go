@@ -100,7 +100,7 @@ type network struct {
 	step    int
 	// onSend and onReply notify the checkers of requests and responses.
 	onSend   func(i *item)
-	onReply  func(process, target string, body []byte)
+	onReply  func(request *item, body []byte)
 	inFlight sync.WaitGroup
 }
 
@@ -349,7 +349,7 @@ func (w *transport) forward(ctx context.Context, request *http.Request, i *item)
 		raw = expiredLease(raw)
 	}
 	if w.onReply != nil {
-		w.onReply(w.process, target, raw)
+		w.onReply(i, raw)
 	}
 	response.Body = io.NopCloser(bytes.NewReader(raw))
 	response.ContentLength = int64(len(raw))

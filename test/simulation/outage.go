@@ -3,7 +3,6 @@ package simulation
 import (
 	"encoding/json"
 	"reflect"
-	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -84,38 +83,4 @@ func (c *latchChecker) onlyEntries(i *item) bool {
 	return stored != nil &&
 		reflect.DeepEqual(sent.Status.RetainedConfigs, stored.Status.RetainedConfigs) &&
 		reflect.DeepEqual(sent.Status.AuxiliaryFiles, stored.Status.AuxiliaryFiles)
-}
-
-// retentionChecker checks that a promotion keeps the checkpoint that the intent names, and the
-// previously newest checkpoint.
-type retentionChecker struct {
-	noopChecker
-	w        *world
-	leases   *leaseHistory
-	pointers *pointerChecker
-	before   []checkpoint.Pointer
-}
-
-func (c *retentionChecker) onChange(change fakeapi.Change) {
-	before := c.before
-	now := c.pointers.pointers
-	c.before = now
-	if change.Name != checkpoint.OrdinaryName(templateName) || change.Type != "MODIFIED" || len(before) == 0 || len(now) == 0 {
-		return
-	}
-	intended := c.leases.intent().Checksum
-	for i, pointer := range before {
-		if slices.ContainsFunc(now, pointer.SameTarget) {
-			continue
-		}
-		if pointer.Checksum == intended {
-			c.w.violate(invariantRetention, "%s dropped the pointer %s, which the intent names", change.Client, pointer.Name)
-		}
-		if pointer.Checksum == c.leases.intent().Origin.Parent.Checksum && !c.w.restored {
-			c.w.violate(invariantRetention, "%s dropped the pointer %s, which is the parent of the intent's delta", change.Client, pointer.Name)
-		}
-		if i == 0 {
-			c.w.violate(invariantRetention, "%s dropped the pointer %s, which was the newest before this promotion", change.Client, pointer.Name)
-		}
-	}
 }

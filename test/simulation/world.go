@@ -219,9 +219,9 @@ func (w *world) onSend(i *item) {
 	}
 }
 
-func (w *world) onReply(process, target string, body []byte) {
+func (w *world) onReply(request *item, body []byte) {
 	for _, check := range w.checkers {
-		check.onReply(process, target, body)
+		check.onReply(request, body)
 	}
 }
 

@@ -1,0 +1,103 @@
+package simulation
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// retentionChecker checks that a promotion keeps the checkpoint that the intent names, the parent of its delta, and the
+// previously newest checkpoint.
+type retentionChecker struct {
+	noopChecker
+	w        *world
+	pointers *pointerChecker
+	before   []checkpoint.Pointer
+
+	// mu guards the maps, because a process can send a request while the store commits another.
+	mu sync.Mutex
+	// lastRead has, by process, the checksum of the intent that its publisher last read.
+	lastRead map[string]string
+	// readBefore has the value of lastRead at the time that a process sent a pointer list.
+	readBefore map[pointerWrite]string
+}
+
+// pointerWrite identifies a write of the pointer list by its sender and its content.
+type pointerWrite struct{ process, pointers string }
+
+func newRetentionChecker(w *world, pointers *pointerChecker) *retentionChecker {
+	return &retentionChecker{w: w, pointers: pointers, lastRead: map[string]string{}, readBefore: map[pointerWrite]string{}}
+}
+
+func (c *retentionChecker) onReply(request *item, body []byte) {
+	if request.component != "publish" || request.target != "get leases "+retainedName {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastRead[request.process] = convert.RetainedLease(decode[coordinationv1.Lease](body)).Intent.Value.Checksum
+}
+
+func (c *retentionChecker) onSend(i *item) {
+	var sent v1alpha1.HAProxyCfg
+	if i.target != "update "+resourceOutputs+"/status "+checkpoint.OrdinaryName(templateName) || json.Unmarshal(i.body, &sent) != nil {
+		return
+	}
+	pointers, _ := convert.PointersAndPods(&sent)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.readBefore[pointerWrite{i.process, fmt.Sprint(pointers)}] = c.lastRead[i.process]
+}
+
+func (c *retentionChecker) onChange(change fakeapi.Change) {
+	before := c.before
+	now := c.pointers.pointers
+	c.before = now
+	if change.Name != checkpoint.OrdinaryName(templateName) || change.Type != "MODIFIED" || len(before) == 0 || len(now) == 0 {
+		return
+	}
+	intent := c.w.leases.intent()
+	for i, pointer := range before {
+		if slices.ContainsFunc(now, pointer.SameTarget) {
+			continue
+		}
+		if pointer.Checksum == intent.Checksum && !c.isOvertakenByRender(pointerWrite{change.Client, fmt.Sprint(now)}) {
+			c.w.violate(invariantRetention, "%s dropped the pointer %s, which the intent names", change.Client, pointer.Name)
+		}
+		if pointer.Checksum == intent.Origin.Parent.Checksum && !c.w.restored {
+			c.w.violate(invariantRetention, "%s dropped the pointer %s, which is the parent of the intent's delta", change.Client, pointer.Name)
+		}
+		if i == 0 {
+			c.w.violate(invariantRetention, "%s dropped the pointer %s, which was the newest before this promotion", change.Client, pointer.Name)
+		}
+	}
+}
+
+// isOvertakenByRender reports whether the intended output was rendered and recorded after the writer read the intent.
+// The result of such a write is the same as if it had arrived first, because a render relies on no earlier checkpoint
+// of its output. A rollback does.
+func (c *retentionChecker) isOvertakenByRender(write pointerWrite) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	intended := c.w.leases.intent().Checksum
+	if read := c.readBefore[write]; read == "" || read == intended {
+		return false
+	}
+
+	var recorded recordedIntent
+	for _, version := range slices.Backward(c.w.leases.intents) {
+		if version.intent.Checksum != intended {
+			break
+		}
+		recorded = version
+	}
+	return !recorded.rollback && !recorded.restored
+}
