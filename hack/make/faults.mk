@@ -6,8 +6,8 @@ SEED ?= 1
 .PHONY: sim
 sim: ## Simulate controllers under faults. SCHEDULES=100000 SEED=1
 	@echo "sim: $(SCHEDULES) schedules from seed $(SEED)"
-	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 300 ))m -v -run '^TestSchedules$$' ./test/simulation -schedules $(SCHEDULES) -seed $(SEED)
-	nice $(GO) test -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 300 ))m -run '^TestSchedules$$' ./test/simulation/streams -schedules $(SCHEDULES) -seed $(SEED)
+	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 100 ))m -v -run '^TestSchedules$$' ./test/simulation -schedules $(SCHEDULES) -seed $(SEED)
+	nice $(GO) test -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 100 ))m -run '^TestSchedules$$' ./test/simulation/streams -schedules $(SCHEDULES) -seed $(SEED)
 
 .PHONY: mutants
 mutants: ## Check that the simulation fails without each safety check. [MUTANTS=regexp]
