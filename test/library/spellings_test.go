@@ -262,7 +262,8 @@ func TestGateway_RewriteReachesNoProtectedMethodOfAnyService(t *testing.T) {
 	p.expectStatuses(map[string]int{"/shop.Cart/Delete": 500, "/api/shop.Cart/Delete": 403, "/public/Delete": 200})
 }
 
-// The rows that close a held edit's methods count against a limit. Beyond it, the namespace's other routes are closed too.
+// A namespace may have only so many protected matches, and beyond that limit its other routes are closed too. A held
+// edit of 30 methods must stay within it.
 func TestGateway_HeldEditOfManyMethodsClosesNoOtherRoute(t *testing.T) {
 	var rules []string
 	for i := range 15 {

@@ -371,7 +371,8 @@ func TestStore_PrepareDoesNotChangeWhatIsSaved(t *testing.T) {
 	}
 }
 
-// Otherwise each edit that HAProxy refuses would make the leader compress the namespace several times.
+// Prepare runs before HAProxy has accepted an edit. If it compressed large pieces, a tenant could keep the leader busy
+// with edits that are never deployed.
 func TestStore_PrepareSkipsALargePiece(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
 		s, _ := f.start("leader", fencing.Intent{})
