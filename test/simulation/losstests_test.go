@@ -57,6 +57,30 @@ func TestOverride_DeploysRefusedTemplate(t *testing.T) {
 	runConverged(t, false, (*schedule).testOverriddenTemplate)
 }
 
+// Without the Leases, the gate cannot tell that the deleted Secret, and not the template, removes the TLS names.
+func TestOverride_ConfirmsDeletionAfterLostLeases(t *testing.T) {
+	for _, state := range []string{inputsGood, inputsPartial, inputsLargeTypo} {
+		t.Run(state, func(t *testing.T) {
+			runWithCertificates(t, 0, func(s *schedule) bool {
+				s.must(errors.Join(s.setRoute("n0/t0", routeV1), s.setRoute("n0/t1", routeV1), s.setRoute("n1/t0", routeV1)))
+				if !s.rest() {
+					return false
+				}
+				s.restartControllers(func() {
+					s.must(errors.Join(s.deleteLease(retainedName), s.renew(deleted), s.setInputState(state)))
+				})
+				if !s.rest() {
+					return false
+				}
+				if len(s.overrides) != 1 {
+					t.Errorf("%d overrides were needed, want 1", len(s.overrides))
+				}
+				return true
+			})
+		})
+	}
+}
+
 func TestOverride_PermitsOneRefusalOnce(t *testing.T) {
 	for seed := range uint64(effort.Choose(4, 1)) {
 		runWithCertificates(t, seed, (*schedule).testSpentOverride)

@@ -141,10 +141,9 @@ func (w *world) reportsBlocked() bool {
 // actAsOperator does what the documents ask of people after faults that were not theirs. They edit a harmless input that
 // a pod has rejected, and confirm the deletions that the gate charges to a template if it has no base to compare with.
 func (s *schedule) actAsOperator() {
-	// A harmful template renders every route too. Only its canary shows the harm, and the gate comes first.
-	// So does a template whose typo only large backends trigger, while there are none.
-	rendersAll := s.inputs.state == inputsGood || s.inputs.state == inputsHarmful || (s.inputs.state == inputsLargeTypo && !s.large)
-	if rendersAll && string(s.leases.report.Rendering.Reason) == queue.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
+	// That includes a faulty template whose fault no current object triggers, or that only its canary shows.
+	selectsAll := !s.inputs.ignores(routeV2)
+	if selectsAll && string(s.leases.report.Rendering.Reason) == queue.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
 		value := s.offeredOverride()
 		if value != "" && !slices.ContainsFunc(s.overrides, func(o *override) bool { return o.value == value }) {
 			s.must(s.override(""))
