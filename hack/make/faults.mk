@@ -2,12 +2,14 @@
 
 SCHEDULES ?= 500
 SEED ?= 1
+# One core runs 130 to 180 schedules per minute.
+SIM_TIMEOUT = $$(( 50 + $(SCHEDULES) / 100 ))m
 
 .PHONY: sim
 sim: ## Simulate controllers under faults. SCHEDULES=100000 SEED=1
 	@echo "sim: $(SCHEDULES) schedules from seed $(SEED)"
-	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 100 ))m -v -run '^TestSchedules$$' ./test/simulation -schedules $(SCHEDULES) -seed $(SEED)
-	nice $(GO) test -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 100 ))m -run '^TestSchedules$$' ./test/simulation/streams -schedules $(SCHEDULES) -seed $(SEED)
+	nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $(SIM_TIMEOUT) -v -run '^TestSchedules$$' ./test/simulation -schedules $(SCHEDULES) -seed $(SEED)
+	nice $(GO) test -count=1 $(GOTESTFLAGS) -timeout $(SIM_TIMEOUT) -run '^TestSchedules$$' ./test/simulation/streams -schedules $(SCHEDULES) -seed $(SEED)
 
 .PHONY: mutants
 mutants: ## Check that the simulation fails without each safety check. [MUTANTS=regexp]

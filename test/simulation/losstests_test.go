@@ -57,8 +57,9 @@ func TestOverride_DeploysRefusedTemplate(t *testing.T) {
 	runConverged(t, false, (*schedule).testOverriddenTemplate)
 }
 
-// Without the Leases, the gate cannot tell that the deleted Secret, and not the template, removes the TLS names.
-func TestOverride_ConfirmsDeletionAfterLostLeases(t *testing.T) {
+// A TLS Secret and the retained-state Lease are deleted while no controller runs. The new leader cannot find the previous
+// inputs, so it blames the template for the missing TLS names, and deploys only after an operator's override.
+func TestOverride_ConfirmsDeletionAfterLostLease(t *testing.T) {
 	for _, state := range []string{inputsGood, inputsPartial, inputsLargeTypo} {
 		t.Run(state, func(t *testing.T) {
 			runWithCertificates(t, 0, func(s *schedule) bool {

@@ -75,12 +75,21 @@ func (c *latchChecker) onlyEntries(i *item) bool {
 	if strings.Contains(i.target, "/status ") && !strings.HasPrefix(i.target, "update "+resourceOutputs) {
 		return true
 	}
-	var sent v1alpha1.HAProxyCfg
-	if i.target != "update "+resourceOutputs+"/status "+checkpoint.OrdinaryName(templateName) || json.Unmarshal(i.body, &sent) != nil {
+	sent := sentOrdinaryStatus(i)
+	if sent == nil {
 		return false
 	}
 	stored := c.ordinary[sent.ResourceVersion]
 	return stored != nil &&
 		reflect.DeepEqual(sent.Status.RetainedConfigs, stored.Status.RetainedConfigs) &&
 		reflect.DeepEqual(sent.Status.AuxiliaryFiles, stored.Status.AuxiliaryFiles)
+}
+
+// sentOrdinaryStatus returns the body of a status update of the ordinary output, and nil for any other request.
+func sentOrdinaryStatus(i *item) *v1alpha1.HAProxyCfg {
+	var sent v1alpha1.HAProxyCfg
+	if i.target != "update "+resourceOutputs+"/status "+checkpoint.OrdinaryName(templateName) || json.Unmarshal(i.body, &sent) != nil {
+		return nil
+	}
+	return &sent
 }

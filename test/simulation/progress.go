@@ -141,7 +141,7 @@ func (w *world) reportsBlocked() bool {
 // actAsOperator does what the documents ask of people after faults that were not theirs. They edit a harmless input that
 // a pod has rejected, and confirm the deletions that the gate charges to a template if it has no base to compare with.
 func (s *schedule) actAsOperator() {
-	// That includes a faulty template whose fault no current object triggers, or that only its canary shows.
+	// An operator accepts the loss of routes only if the template selects all tenants. It may have other faults.
 	selectsAll := !s.inputs.ignores(routeV2)
 	if selectsAll && string(s.leases.report.Rendering.Reason) == queue.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
 		value := s.offeredOverride()

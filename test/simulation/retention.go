@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -47,11 +45,11 @@ func (c *retentionChecker) onReply(request *item, body []byte) {
 }
 
 func (c *retentionChecker) onSend(i *item) {
-	var sent v1alpha1.HAProxyCfg
-	if i.target != "update "+resourceOutputs+"/status "+checkpoint.OrdinaryName(templateName) || json.Unmarshal(i.body, &sent) != nil {
+	sent := sentOrdinaryStatus(i)
+	if sent == nil {
 		return
 	}
-	pointers, _ := convert.PointersAndPods(&sent)
+	pointers, _ := convert.PointersAndPods(sent)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.readBefore[pointerWrite{i.process, fmt.Sprint(pointers)}] = c.lastRead[i.process]
@@ -87,17 +85,18 @@ func (c *retentionChecker) onChange(change fakeapi.Change) {
 func (c *retentionChecker) isOvertakenByRender(write pointerWrite) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	intended := c.w.leases.intent().Checksum
-	if read := c.readBefore[write]; read == "" || read == intended {
-		return false
-	}
+	read := c.readBefore[write]
+	return read != "" && read != c.w.leases.intent().Checksum && isRendered(c.w.leases.intents)
+}
 
-	var recorded recordedIntent
-	for _, version := range slices.Backward(c.w.leases.intents) {
-		if version.intent.Checksum != intended {
-			break
+// isRendered reports whether a render made the output of the last version the intent. A rollback, a claim that adopts a
+// legacy intent, and a restore of the store can also do that.
+func isRendered(versions []recordedIntent) bool {
+	for i := len(versions) - 1; i > 0; i-- {
+		before, next := versions[i-1].intent, versions[i].intent
+		if next.Checksum != before.Checksum {
+			return next.Claim == before.Claim && !versions[i].rollback && !versions[i].restored
 		}
-		recorded = version
 	}
-	return !recorded.rollback && !recorded.restored
+	return false
 }
