@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
@@ -119,10 +120,25 @@ func (s *schedule) baseMayFail() bool {
 // mustUpgrade reports whether the inputs of an output of another release must pass with the current library. Unlike a base,
 // they are a new template, which may leave out no object and needs a canary.
 func (s *schedule) mustUpgrade(o *output) bool {
-	if o.gatewayRoute.attached && s.hasRouteLeft() {
+	if cmp.Or(s.servedOutput(), o).gatewayRoute.attached && s.hasRouteLeft() {
 		return false // The gate counts deletions against a new release, and this is the Gateways' only route.
 	}
 	return s.isValid(o.template, s.objects.existing()) && s.rendersEndpoints(o.template) && !s.isRejected(o.template)
+}
+
+// servedOutput returns the output with which a new leader's gate compares: that of the intent's checkpoint, or else that
+// of the newest one. It returns nil if there is none.
+func (s *schedule) servedOutput() *output {
+	checksum := s.leases.intent().Checksum
+	if !slices.ContainsFunc(s.pointers.pointers, func(p checkpoint.Pointer) bool { return p.Checksum == checksum }) {
+		checksum = s.pointers.newest().Checksum
+	}
+	for _, recorded := range s.leases.intents {
+		if recorded.intent.Checksum == checksum {
+			return s.output(recorded.intent.PlanID)
+		}
+	}
+	return nil
 }
 
 // reportsSource reports whether the current leader names one of these sources for new pods.
