@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/util/workqueue"
 
@@ -254,14 +253,16 @@ func (r *replica) converge() {
 				busy = true
 			}
 		}
-		done := sets.New(r.tasks...)
 		for range len(r.tasks) {
 			r.read(0)
 		}
 
 		// A read can schedule another one without changing a view. For example, a missing file makes the feed check whether
 		// its checkpoint was pruned. Only the reads that poll may remain.
-		onlyPolls := done.HasAll(r.tasks...)
+		onlyPolls := !slices.ContainsFunc(r.tasks, func(t task) bool {
+			_, again := r.feed.needsRead(t)
+			return !again
+		})
 		if !busy && onlyPolls && before == r.version && r.feed.CheckVerified("") == nil {
 			return
 		}
