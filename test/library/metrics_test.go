@@ -65,7 +65,10 @@ func (p *meteredPod) startAgent() (stop func()) {
 	}
 }
 
+// startWorker gives the worker one thread, because the tests expect exact counts. With more, HAProxy drops a line now and
+// then, while another thread is writing to the pipe.
 func (p *meteredPod) startWorker(out *render.RenderedOutput, edits ...string) ingressProxy {
+	edits = append(edits, "hard-stop-after", "nbthread 1\n    hard-stop-after")
 	configuration := strings.NewReplacer(append(edits, "/var/lib/holdfast/run", p.dir)...).Replace(string(out.Configuration))
 	return startProxy(p.t, out.Output, configuration, proxycommand.Wrap(p.dir)...)
 }
