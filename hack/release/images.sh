@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the container images without a Docker daemon.
 #
-#	hack/release/images.sh v0.1.0 DIRECTORY
+#	hack/release/images.sh v0.3.0 DIRECTORY
 #
 # The directory receives an OCI layout (layout/), digests.txt, SBOMs (sbom/) and base.txt, which has
 # the value of HAPROXY_IMAGE that repeats the build. This script must work with macOS's bash 3.2.
@@ -14,7 +14,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory for the images} haproxy=3.4
+readonly version=${1:?a version, such as v0.3.0} out=${2:?a directory for the images} haproxy=3.4
 read -ra archs <<<"${ARCHS:-amd64 arm64}"
 hack/release/check-push.sh
 export CGO_ENABLED=0

@@ -4,7 +4,7 @@
 # the chart are pushed to it. If COSIGN_KEY is set, they are signed; see hack/release/sign.sh. GoReleaser
 # builds the kubectl plugin. hack/release/images.sh lists more settings. This script must work with macOS's bash 3.2.
 #
-#	hack/release/release.sh v0.1.0 DIRECTORY
+#	hack/release/release.sh v0.3.0 DIRECTORY
 #
 # Before it builds anything, it checks that you may push to these repositories below REGISTRY: holdfast-agent,
 # holdfast-apiserver, holdfast-controller, holdfast-haproxy, holdfast-issuer, kubectl-retained and charts/holdfast.
@@ -17,7 +17,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory} helm=$PWD/bin/helm
+readonly version=${1:?a version, such as v0.3.0} out=${2:?a directory} helm=$PWD/bin/helm
 [[ -z ${COSIGN_KEY:-} ]] || hack/release/sign.sh # check the key before building
 hack/release/images.sh "$version" "$out/images"
 

@@ -10,9 +10,9 @@
 # The project has no public key yet, so sign your releases with your own. These commands were tested with cosign 3.0:
 #
 #	cosign generate-key-pair --output-key-prefix ~/cosign
-#	make release plugin VERSION=v0.1.0 REGISTRY=registry.example.com/holdfast COSIGN_KEY=$HOME/cosign.key
+#	make release plugin VERSION=v0.3.0 REGISTRY=registry.example.com/holdfast COSIGN_KEY=$HOME/cosign.key
 #	xargs cosign verify --key ~/cosign.pub --insecure-ignore-tlog <_output/release/images/digests.txt
-#	cosign verify --key ~/cosign.pub --insecure-ignore-tlog registry.example.com/holdfast/charts/holdfast:0.1.0
+#	cosign verify --key ~/cosign.pub --insecure-ignore-tlog registry.example.com/holdfast/charts/holdfast:0.3.0
 #
 # --insecure-ignore-tlog skips only that log, and cosign still checks the signature. Without the log, nobody can tell
 # when a signature was made, so replace the key pair and sign again if the private key leaks. A tag can be moved after
