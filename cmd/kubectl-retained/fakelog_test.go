@@ -34,8 +34,8 @@ type fakeLog struct {
 	checkpoints  views.RetainedCheckpointList
 	// forbidden is the resource or subresource that the user may not read.
 	forbidden string
-	// isOld rejects the field selector for times, as release 0.1.0 does.
-	isOld                     bool
+	// ignoresTime makes the server send the whole log, whatever the field selector asks for.
+	ignoresTime               bool
 	sentRecords, sentContents atomic.Int32
 	// editAttestation is applied to each attestation before it is signed.
 	editAttestation func(*record.Attestation)
@@ -139,10 +139,9 @@ func (l *fakeLog) serve(w http.ResponseWriter, r *http.Request, stored http.Hand
 }
 
 func (l *fakeLog) serveRecords(w http.ResponseWriter, r *http.Request) error {
-	since, isSet := fields.ParseSelectorOrDie(r.URL.Query().Get("fieldSelector")).RequiresExactMatch(views.FieldTime)
-	if isSet && l.isOld {
-		w.WriteHeader(http.StatusBadRequest)
-		return nil
+	since, _ := fields.ParseSelectorOrDie(r.URL.Query().Get("fieldSelector")).RequiresExactMatch(views.FieldTime)
+	if l.ignoresTime {
+		since = ""
 	}
 
 	selected := slices.DeleteFunc(slices.Clone(l.records), func(r *views.ChangeRecord) bool { return views.Since(r.Status.Time.Time) < since })

@@ -34,10 +34,10 @@ func TestHistory_SinceReadsOnlyRecentRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			command := fmt.Sprint("history --since ", minute(tc.since).Format(time.RFC3339), " ", tc.flags)
-			l.isOld = true
+			l.ignoresTime = true
 			want := l.expect(command, 0, "")
 
-			l.isOld = false
+			l.ignoresTime = false
 			l.sentRecords.Store(0)
 			if diff := cmp.Diff(want, l.expect(command, 0, "")); diff != "" {
 				t.Errorf("output (-whole log +recent records):\n%s", diff)

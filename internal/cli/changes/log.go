@@ -64,10 +64,6 @@ func ReadLogsSince(ctx context.Context, c *source.Cluster, template string, sinc
 	isTooShort := func(l *Log) bool { return !slices.ContainsFunc(l.Records, isEarlierDeployment) }
 	for _, margin := range []time.Duration{time.Hour, 24 * time.Hour, 7 * 24 * time.Hour} {
 		records, err := c.RecordsSince(ctx, template, since.Add(-margin))
-		if apierrors.IsBadRequest(err) {
-			break // the API server is older than the plugin
-		}
-
 		logs := logsOf(records, template, c)
 		if err != nil || len(logs) > 0 && !slices.ContainsFunc(logs, isTooShort) {
 			return logs, err

@@ -361,8 +361,7 @@ func (c *Cluster) Records(ctx context.Context, template string) ([]*views.Change
 	return c.RecordsSince(ctx, template, time.Time{})
 }
 
-// RecordsSince is like Records, but omits the verified records before a time that is not zero. An API server that cannot
-// select by time responds with 400 Bad Request.
+// RecordsSince is like Records, but omits the verified records before a time that is not zero.
 func (c *Cluster) RecordsSince(ctx context.Context, template string, since time.Time) ([]*views.ChangeRecord, error) {
 	selected := fields.Set{}
 	if template != "" {
