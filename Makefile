@@ -7,16 +7,20 @@ GO ?= go
 export JOBS := $(or $(JOBS),$(shell hack/build/jobs.sh))
 BIN := $(CURDIR)/bin
 # k8s.io/component-base requires a semantic version.
-VERSION ?= v0.1.0-$(shell git describe --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= v0.3.0-$(shell git describe --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS = -s -w $(shell hack/build/version-flags.sh $(VERSION))
-# RUN selects tests or scenarios by a regular expression. COUNT repeats the acceptance tests.
-RUN ?= .
-COUNT ?= 1
-# QUICK=1 selects the most important tests of acceptance, outages, conformance, gateway-conformance, test-integration and e2e.
-QUICK ?=
-# SHORT=0 runs the unit tests without -short, and all schedules of the simulation.
-SHORT ?= 1
-IS_SHORT := $(filter 1,$(SHORT))
+# RUN selects tests or scenarios by a regular expression. TESTFLAGS are passed to the tests with a cluster.
+RUN ?=
+TESTFLAGS ?=
+# LEVEL says how thorough the tests are: quick, pull-request or nightly. Each test states the level that it needs, with
+# test/framework/effort. The default depends on the target.
+LEVEL := nightly
+test test-unit test-race: LEVEL := quick
+sim mutants fuzz tenants: LEVEL := pull-request
+$(if $(filter quick pull-request nightly,$(LEVEL)),,$(error LEVEL is "$(LEVEL)"; set it to quick, pull-request or nightly))
+SHORT = $(if $(filter quick,$(LEVEL)),-short)
+IS_NIGHTLY = $(filter nightly,$(LEVEL))
+export HOLDFAST_TEST_LEVEL = $(LEVEL)
 CONTEXT ?=
 # The timeout only catches hangs. The lanes of "make test" share the CPU, which slows each of them severalfold.
 GOTESTFLAGS ?= -vet=off -timeout 50m -ldflags=-w
@@ -63,7 +67,7 @@ build-all: haproxy devcluster build ## Also provide HAProxy and the development 
 
 # Measurements must be comparable between machines. The longer levels compare the fake API server with the same release of Kubernetes.
 # The neighbors need a MutatingAdmissionPolicy, which the prebuilt release does not serve.
-ci-extra test-all nightly stages test-neighbors bench bench-peers bench-commands bench-scale soak soak-views: export CONTROL_PLANE := source
+ci-extra test-all nightly stages test-neighbors bench-peers bench-commands bench-scale soak: export CONTROL_PLANE := source
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs and the reference pages.
@@ -95,53 +99,65 @@ clean: ## Stop the local demo, and delete bin/ and _output/.
 	@CONTEXT= hack/demo/demo.sh down
 	rm -rf bin _output
 
-##@ Test
+##@ Test. LEVEL=quick, pull-request or nightly sets how thorough the tests are.
 
 # go test starts packages in the order of its arguments.
 SLOWEST_PACKAGES := ./pkg/controller ./test/library ./internal/proxy/agent/server ./internal/apiserver ./test/simulation
+WITHOUT_NOISE := 2>&1 | hack/build/summarize-downloads.sh | grep --line-buffered -vF '[no test files]'
 
-# The target sim runs TestSchedules.
 .PHONY: test-unit
-test-unit: optional-haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4. [SHORT=0]
+test-unit: ## Run the tests that need no cluster, with the pinned HAProxy 3.4. LEVEL=nightly also runs each benchmark once.
+	@$(PROVIDE_HAPROXY) || hack/test/skip.sh "the pinned HAProxy" "it could not be downloaded and unpacked"
+	@PATH="$(BIN):$$PATH" "$${HOLDFAST_TEST_HAPROXY:-haproxy}" -cc 'version_atleast(3.4)' &>/dev/null || \
+		hack/test/skip.sh "the tests that run HAProxy" "HAProxy 3.4 is not installed"
 	@echo "test: unit tests (the first build takes several minutes)"
-	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(if $(IS_SHORT),-short) -skip '^TestSchedules$$' $(SLOWEST_PACKAGES) ./... 2>&1 | \
-		hack/build/summarize-downloads.sh | grep --line-buffered -vF '[no test files]'
+	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(SHORT) $(SLOWEST_PACKAGES) ./... $(WITHOUT_NOISE)
+	$(if $(IS_NIGHTLY),$(GO) test -p $(JOBS) $(GOTESTFLAGS) -run NONE -bench . -benchtime 1x ./...)
+
+# One thread avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
+# of the race detector. It still finds races, because it compares the order of operations and not their timing.
+RACE = CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 -parallel 4 $(GOTESTFLAGS)
+
+.PHONY: test-race
+test-race: haproxy ## Run the quick unit tests with the race detector. LEVEL=nightly adds the long tests of the controller.
+	@$(RACE) -short $(SLOWEST_PACKAGES) ./... $(WITHOUT_NOISE)
+	$(if $(IS_NIGHTLY),@$(RACE) -timeout 4h ./pkg/controller/... $(WITHOUT_NOISE))
 
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
-# The tests with a cluster mostly wait, so they run beside those that compute. Without -short, the unit tests run alone,
-# because some of them overload HAProxy.
-SHORT_TEST_LANES := 'test-deps build-all' 'acceptance,QUICK=1 test-views' 'test-unit sim,SCHEDULES=20'
-FULL_TEST_LANES = 'test-deps build-all test-unit' 'acceptance,QUICK=1 test-views' sim,SCHEDULES=$(SCHEDULES)
+# The tests with a cluster mostly wait, so they run beside those that compute. Above the level quick, the unit tests run
+# alone, because some of them overload HAProxy.
+CLUSTER_LANE := 'test-integration,SUITE=acceptance,LEVEL=quick test-integration,SUITE=aggregation,LEVEL=quick'
 
 .PHONY: test
-test: check-system ## Also run a short simulation, and the tests of ADR-0033 and of the views in a cluster. [SHORT=0] [LANES=1]
-	@MAKE='$(MAKE)' hack/test/test.sh $(if $(IS_SHORT),$(SHORT_TEST_LANES),$(FULL_TEST_LANES))
-
-# Every stage that compiles the dependencies again, with other flags or for another platform, belongs here.
-# At most two lanes run a cluster, because more of them starve each other on two cores.
-# The outages come last in their lane, so that they overlap little with the third lane, which needs the most CPU.
-.PHONY: test-all
-test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
-	@MAKE='$(MAKE)' hack/test/test.sh \
-		'deps build-all test-unit,SHORT=0 helm definitions etcd-tools lint-all acceptance,QUICK=1' \
-		'test-install test-cluster e2e,QUICK=1 outages' 'conformance gateway-conformance test-integration test-neighbors test-gitops test-backup test-release test-browser test-applications' 'test-race tenants sim'
-
-# These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
-verify helm test-unit test-race test-chart test-release test-views test-integration test-install acceptance outages gateway-conformance: export GOGC := 400
-
-# test-upgrade runs only if FROM is set, because it needs a built checkout of the previous release.
-.PHONY: nightly
-nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
-	@LANES=1 MAKE='$(MAKE)' hack/test/test.sh 'deps build-all helm definitions' \
-		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn healthy-apps bystander soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings overload test-protocols test-oauth2-proxy test-upstream nightly-agent test-plugin test-signing nightly-measure test-library-upgrade e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
-
-.PHONY: stages
-stages: # Run some stages of test-all and nightly, as the nightly workflow does: make stages STAGES='tenants acceptance,STRICT=1'.
-	@MAKE='$(MAKE)' hack/test/test.sh 'deps build-all helm definitions etcd-tools' '$(STAGES)'
+test: check-system ## Also run the tests of ADR-0033 and of the views in a cluster. [LANES=1]
+	@hack/setup/install-deps.sh test
+	@MAKE='$(MAKE)' hack/test/test.sh $(if $(SHORT),build-all $(CLUSTER_LANE) test-unit,'build-all test-unit' $(CLUSTER_LANE) sim)
 
 .PHONY: ci-extra
 ci-extra: # The stages that .ci/run adds to "make test".
-	@MAKE='$(MAKE)' hack/test/test.sh 'deps verify lint build-all helm outages,QUICK=1 acceptance,QUICK=1,STRICT=1' 'conformance,QUICK=1 gateway-conformance,QUICK=1' 'test-integration,QUICK=1 test-chart'
+	@MAKE='$(MAKE)' hack/test/test.sh 'deps verify lint build-all helm outages test-integration,SUITE=acceptance,TESTFLAGS=-strict' \
+		'test-integration,SUITE=conformance test-integration,SUITE=aggregation gateway-conformance' 'test-integration,SUITE=demo test-release'
+
+# At most two lanes run a cluster, because more of them starve each other on two cores.
+.PHONY: test-all
+test-all: check-system ## Also run all outages and integration tests, the race detector and a part of e2e.
+	@MAKE='$(MAKE)' hack/test/test.sh \
+		'deps build-all helm definitions etcd-tools test-unit,LEVEL=pull-request lint-all' \
+		'test-cluster e2e,LEVEL=quick,OPTIONAL=1 outages' 'test-integration gateway-conformance test-neighbors' 'test-race test-release,LEVEL=pull-request tenants sim'
+
+# These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
+verify helm test-unit test-race test-release test-integration outages gateway-conformance: export GOGC := 400
+
+.PHONY: nightly
+nightly: ## Run the tests that make test-all omits, which takes hours.
+	@LANES=1 MAKE='$(MAKE)' hack/test/test.sh 'deps build-all helm definitions etcd-tools' \
+		'test-unit,LEVEL=nightly test-race,LEVEL=nightly sim,LEVEL=nightly mutants fuzz overload test-haproxy test-upstream test-release' \
+		'test-integration,SUITE=acceptance,TESTFLAGS=-strict outages,MODE=recovery-churn outages,MODE=healthy-churn outages,MODE=healthy-apps bystander soak' \
+		'outages,MODE=library-upgrade test-upgrade e2e-upgrade,OPTIONAL=1'
+
+.PHONY: stages
+stages: # Run some stages of test-all and nightly, as the nightly workflow does: make stages STAGES='tenants outages,MODE=healthy-churn'.
+	@MAKE='$(MAKE)' hack/test/test.sh 'deps build-all helm definitions etcd-tools' '$(STAGES)'
 
 # "make help" lists the targets in this order.
 include hack/make/setup.mk
@@ -149,5 +165,3 @@ include hack/make/suites.mk
 include hack/make/faults.mk
 include hack/make/bench.mk
 include hack/make/release.mk
-include hack/make/stages.mk
-include hack/make/upgrade.mk

@@ -20,27 +20,25 @@ jobs:
       matrix:
         include:
         - name: unit
-          stages: test-unit,SHORT=0 lint-all tenants test-browser test-applications nightly-agent
+          stages: test-unit,LEVEL=pull-request test-unit,LEVEL=nightly lint-all tenants
         - name: race
-          stages: test-race
+          stages: test-race test-race,LEVEL=nightly
         - name: simulation
-          stages: sim nightly-sim mutants
+          stages: sim sim,LEVEL=nightly mutants
         - name: fuzz
-          stages: fuzz path-readings test-protocols test-oauth2-proxy test-upstream
-        - name: acceptance
-          stages: acceptance,QUICK=1 acceptance acceptance,STRICT=1
-        - name: outages
-          stages: outages recovery-churn healthy-churn healthy-apps bystander
-        - name: conformance
-          stages: conformance gateway-conformance
+          stages: fuzz test-haproxy test-upstream
         - name: integration
-          stages: test-cluster test-install test-integration test-neighbors test-gitops test-backup
+          stages: test-integration test-integration,SUITE=acceptance,TESTFLAGS=-strict
+        - name: outages
+          stages: outages outages,MODE=recovery-churn outages,MODE=healthy-churn outages,MODE=healthy-apps bystander
+        - name: neighbors
+          stages: test-cluster gateway-conformance test-neighbors
         - name: release
-          stages: test-release test-plugin install-cosign test-signing
+          stages: test-release,LEVEL=pull-request install-cosign test-release
         - name: upgrade
-          stages: e2e,QUICK=1 e2e-upgrade test-library-upgrade test-upgrade
+          stages: e2e,LEVEL=quick e2e-upgrade outages,MODE=library-upgrade test-upgrade
         - name: load
-          stages: overload soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-measure bench
+          stages: overload soak
     env:
       STAGES: ${{ matrix.stages }}
       FUZZTIME: 2m
@@ -55,9 +53,7 @@ jobs:
         cache-dependency-path: '**/go.sum'
     # The development cluster needs user namespaces.
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-    - if: matrix.name == 'upgrade'
-      run: make previous-release FROM="$RUNNER_TEMP/previous"
-    - run: make stages FROM="$RUNNER_TEMP/previous"
+    - run: make stages
     - if: failure()
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:

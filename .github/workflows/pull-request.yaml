@@ -46,7 +46,7 @@ jobs:
 
   race:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150 # the race detector makes pkg/controller alone take 80 minutes
+    timeout-minutes: 60
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -88,7 +88,7 @@ jobs:
       with:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
-    - run: make e2e QUICK=1 K8S=1.30.13
+    - run: make e2e LEVEL=quick K8S=1.30.13
     - if: failure()
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:

@@ -9,9 +9,19 @@ import (
 
 	"github.com/spf13/cobra/doc"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var manDir = flag.String("man", "", "write the manual pages to this directory instead of a temporary one")
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *manDir != "" {
+		effort.RunOnly(TestManualPages)
+	}
+	os.Exit(m.Run())
+}
 
 // TestManualPages generates a manual page for each command. make man runs it with -man to keep the
 // pages.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a release, and tests its chart and images under real kubelets.
 #
-#	hack/e2e/e2e.sh [--if-possible] SCENARIO-REGEXP
+#	hack/e2e/e2e.sh [--if-possible] TEST-FLAG...
 #
 # If CONTEXT names a kubeconfig context, the tests use that cluster and the images are pushed to
 # REGISTRY. If pulling needs a login, PULL_CREDENTIALS is the absolute path of a Docker config.json.
@@ -9,14 +9,15 @@
 # when it ends.
 # HELM3 is the path of a Helm 3 binary. By default, micromamba downloads 3.14, the oldest supported version.
 # HAPROXY_IMAGE=haproxy:3.4 tests the official base image instead of a stand-in; see hack/release/images.sh.
-# UPGRADE_FROM is the commit or tag that the scenario PreviousRelease starts with. Without it, that scenario is skipped.
+# If UPGRADE_FROM names a commit or tag, the script tests only the upgrade from it. Otherwise, RUN and HOLDFAST_TEST_LEVEL select the scenarios.
 # With --if-possible, it succeeds without testing if this machine cannot run nodes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-optional='' lifecycle_flags=()
+optional=''
 [[ ${1:-} != --if-possible ]] || { optional=1 && shift; }
-readonly scenarios=${1:?a regular expression that selects scenarios} out=$PWD/_output/e2e old=v0.0.1-e2e version=v0.1.0-e2e next=v0.2.0-e2e
+readonly scenarios=${RUN:-.} out=$PWD/_output/e2e old=v0.0.1-e2e version=v0.1.0-e2e next=v0.2.0-e2e
+test_flags=("$@")
 export CGO_ENABLED=0 HOLDFAST_BIN=$PWD/bin HAPROXY_IMAGE=${HAPROXY_IMAGE:-stand-in}
 
 say() { printf 'e2e: %s (%d s so far)\n' "$*" $SECONDS; }
@@ -54,16 +55,15 @@ build_old() (
 build() {
 	say "building the release and the tests"
 	ARCHS=$1 REGISTRY=$2 UNRELEASED=1 hack/release/release.sh $version "$out/release"
-	if [[ Helm3Lifecycle =~ $scenarios || Helm4Lifecycle =~ $scenarios ]]; then
-		say "building a second release to upgrade to"
-		ARCHS=$1 REGISTRY=$2 UNRELEASED=1 hack/release/release.sh $next "$out/next"
-		find_helm3
-		lifecycle_flags=(-next-chart="$out/next/holdfast-${next#v}.tgz" -helm3="${HELM3:-}")
-	fi
 	if [[ -n ${UPGRADE_FROM:-} ]]; then
 		say "building the release of $UPGRADE_FROM to upgrade from"
 		build_old "$@"
-		lifecycle_flags+=(-old-chart="$out/old/holdfast-${old#v}.tgz")
+		test_flags+=(-mode=e2e-upgrade -old-chart="$out/old/holdfast-${old#v}.tgz")
+	elif [[ ${HOLDFAST_TEST_LEVEL:-} == nightly && (Helm3Lifecycle =~ $scenarios || Helm4Lifecycle =~ $scenarios) ]]; then
+		say "building a second release to upgrade to"
+		ARCHS=$1 REGISTRY=$2 UNRELEASED=1 hack/release/release.sh $next "$out/next"
+		find_helm3
+		test_flags+=(-next-chart="$out/next/holdfast-${next#v}.tgz" -helm3="${HELM3:-}")
 	fi
 	go test -c -tags=integration -vet=off -ldflags=-w -o "$out/outages.test" ./test/integration/outages
 }
@@ -71,9 +71,9 @@ build() {
 # run_tests CONTEXT [NODE-SCRIPT]
 run_tests() {
 	say "installing the chart and running the scenarios"
-	(cd test/integration/outages && ${2:+"$2" run} "$out/outages.test" -test.v -test.timeout=90m -test.run="^TestEndToEnd_/($scenarios)" \
+	(cd test/integration/outages && ${2:+"$2" run} "$out/outages.test" -test.v -test.timeout=90m -test.run="/($scenarios)" -mode=e2e \
 		-wait=2m -chart="$out/release/holdfast-${version#v}.tgz" -context="$1" -nodes="${2:-}" -pull-credentials="${PULL_CREDENTIALS:-}" \
-		"${lifecycle_flags[@]}")
+		"${test_flags[@]}")
 	say "passed"
 }
 

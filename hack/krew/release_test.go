@@ -120,7 +120,7 @@ func read(t *testing.T, path ...string) []byte {
 // release version, and the build must be reproducible.
 func TestRelease_ManifestMatchesArchive(t *testing.T) {
 	if *goreleaser == "" {
-		t.Skip("needs GoReleaser: run make test-plugin")
+		t.Skip("needs GoReleaser: run make test-release")
 	}
 	dir := runRelease(t, "--skip=sign")
 	raw := read(t, dir, "krew", "retained.yaml")
@@ -176,7 +176,7 @@ func TestRelease_ManifestMatchesArchive(t *testing.T) {
 
 func TestSigning_ArchiveAndChecksumsVerify(t *testing.T) {
 	if *goreleaser == "" {
-		t.Skip("needs GoReleaser: run make test-signing")
+		t.Skip("needs GoReleaser: run make test-release")
 	}
 	cosign := func(args ...string) {
 		t.Helper()

@@ -8,10 +8,6 @@ check-system: # Say what to do if this system cannot run the demo and the tests.
 deps: # Debian packages that the tests and the linters need.
 	@hack/setup/install-deps.sh
 
-.PHONY: test-deps
-test-deps: # Only those that "make test" needs.
-	@hack/setup/install-deps.sh test
-
 # The HAProxy version of the demo and the tests. With "installed", the demo and the tests use the one on PATH,
 # which must be 3.4 or later.
 HAPROXY ?= 3.4
@@ -22,12 +18,6 @@ PROVIDE_HAPROXY = $(if $(filter installed,$(HAPROXY)),rm -f $(BIN)/haproxy $(BIN
 haproxy: # HAProxy, from the pinned Debian packages. This also installs the packages that the demo needs.
 	@hack/setup/install-deps.sh demo
 	@$(PROVIDE_HAPROXY)
-
-.PHONY: optional-haproxy
-optional-haproxy: # HAProxy, if that is possible without installing a package.
-	@$(PROVIDE_HAPROXY) || hack/test/skip.sh "the pinned HAProxy" "it could not be downloaded and unpacked"
-	@PATH="$(BIN):$$PATH" "$${HOLDFAST_TEST_HAPROXY:-haproxy}" -cc 'version_atleast(3.4)' &>/dev/null || \
-		hack/test/skip.sh "the tests that run HAProxy" "HAProxy 3.4 is not installed"
 
 .PHONY: devcluster
 devcluster: # The development cluster and kubectl.
@@ -46,7 +36,3 @@ definitions: # Third-party CRDs, for testing the manifests that use them.
 .PHONY: etcd-tools
 etcd-tools: # etcdctl and etcdutl, for the restore tests.
 	@cd hack/devcluster && $(GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
-
-.PHONY: kubectl-retained
-kubectl-retained: # Only the plugin, for the tests that do not use the development cluster.
-	@$(GO) build -p $(JOBS) -ldflags='$(LDFLAGS)' -o $(BIN)/ ./cmd/kubectl-retained

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
 # it installs only what the demo needs, and with "test" only what "make test" needs.
-# "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
-# "applications" adds Django, gunicorn and uWSGI, and "protocols" adds testssl.sh.
+# "haproxy-tests" adds Chromium, Tomcat, Node, nginx, Django, gunicorn, uWSGI and testssl.sh.
 # "neighbors" adds Pebble, and "gateway" adds iproute2. All other tools are built from Go modules.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -15,14 +14,12 @@ needed=(curl:curl git:git make:make openssl:openssl)
 [[ ${HAPROXY:-} == installed ]] || needed+=(patchelf:patchelf)
 [[ $only == demo ]] || needed+=(jq:jq h2load:nghttp2-client)
 [[ -n $only ]] || needed+=(gcc:gcc shellcheck:shellcheck)
-[[ $only != browser ]] || needed+=(chromium:chromium)
 [[ $only != neighbors ]] || needed+=(pebble:pebble)
 [[ $only != gateway ]] || needed+=(ip:iproute2 nsenter:util-linux)
-[[ $only != applications ]] || needed+=(django-admin:python3-django gunicorn:gunicorn uwsgi_python3:uwsgi-plugin-python3)
-[[ $only != protocols ]] || needed+=(testssl:testssl.sh)
 missing=()
-if [[ $only == path-readings ]]; then
-	needed+=(javac:default-jdk-headless node:nodejs nginx:nginx-light)
+if [[ $only == haproxy-tests ]]; then
+	needed+=(javac:default-jdk-headless node:nodejs nginx:nginx-light chromium:chromium testssl:testssl.sh)
+	needed+=(django-admin:python3-django gunicorn:gunicorn uwsgi_python3:uwsgi-plugin-python3)
 	[[ -f /usr/share/java/tomcat10-embed-core.jar ]] || missing+=(libtomcat10-embed-java)
 	[[ -f /usr/share/java/jakarta-annotation-api.jar ]] || missing+=(libjakarta-annotation-api-java)
 fi

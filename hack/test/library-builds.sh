@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the controllers for "make test-library-upgrade". All have the same version, and their name as the commit.
+# Builds the controllers for "make outages MODE=library-upgrade". All have the same version, and their name as the commit.
 #
 #	hack/test/library-builds.sh BIN-DIRECTORY VERSION
 set -euo pipefail

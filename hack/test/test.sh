@@ -7,7 +7,7 @@
 # argument is a lane of targets that run in order. Lanes run in parallel, because
 # cluster tests mostly wait. Set LANES=1 on a machine with little memory. A target's
 # output is written to _output/test and printed if the target fails. Variables follow
-# their target after commas, as in outages,QUICK=1. The last lines name the failed Go tests.
+# their target after commas, as in outages,LEVEL=quick. The last lines name the failed Go tests.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -56,7 +56,7 @@ lane() {
 		began=$SECONDS result=ok
 		case ${target%%,*} in
 		# These targets may ask for a password, or print their progress briefly.
-		deps | test-deps | build-all) run "$target" || result=FAILED ;;
+		deps | build-all) run "$target" || result=FAILED ;;
 		test-unit) run "$target" 2>&1 | tee "$logs/$target.log" || result=FAILED ;;
 		*)
 			run "$target" >"$logs/$target.log" 2>&1 || result=FAILED

@@ -24,7 +24,7 @@ exit 2
 	}{
 		{name: "among the first targets", failing: "test-unit", args: []string{"build-all test-unit"}},
 		{name: "in a lane, with visible output", failing: "test-unit", args: []string{"build-all", "test-unit"}},
-		{name: "in a lane, with hidden output", failing: "acceptance,QUICK=1", args: []string{"build-all", "acceptance,QUICK=1"}},
+		{name: "in a lane, with hidden output", failing: "outages,LEVEL=quick", args: []string{"build-all", "outages,LEVEL=quick"}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -18,7 +18,7 @@ func readRepositoryFile(t *testing.T, path string) string {
 	return string(content)
 }
 
-// stagesOf returns the stages that the recipe of a target passes to hack/test/test.sh, including the conditional ones.
+// stagesOf returns the stages that the recipe of a target passes to hack/test/test.sh.
 func stagesOf(t *testing.T, makefile, target string) sets.Set[string] {
 	t.Helper()
 	recipe := regexp.MustCompile(`(?m)^` + target + `:.*\n\t.*hack/test/test\.sh((?:.*\\\n)*.*)`).FindStringSubmatch(makefile)
@@ -27,7 +27,7 @@ func stagesOf(t *testing.T, makefile, target string) sets.Set[string] {
 	}
 
 	// A workflow must not skip an optional stage.
-	plain := strings.NewReplacer("'", " ", `\`, " ", "$(if $(FROM),", " ", "$(STAGES)", " ", ")", " ", ",OPTIONAL=1", "")
+	plain := strings.NewReplacer("'", " ", `\`, " ", "$(STAGES)", " ", ",OPTIONAL=1", "")
 	return sets.New(strings.Fields(plain.Replace(recipe[1]))...)
 }
 

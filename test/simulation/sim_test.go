@@ -21,6 +21,7 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var (
@@ -36,13 +37,17 @@ var (
 	pins      = flag.Bool("pins", false, "skip the seeds whose schedules set no pins")
 	gateways  = flag.Bool("gateways", false, "skip the seeds whose schedules have no Gateways")
 	failures  = flag.Int("failures", 10, "number of failed schedules after which a worker process stops")
-	repeats   = flag.Int("repeats", 0, "number of seeds that TestSeeds_RepeatTheirDecisions runs twice")
+	only      = flag.Bool("only-schedules", false, "run only the tests of random schedules, as make sim does")
 )
 
 // TestMain initializes the compressor outside any synctest bubble. The compressor keeps its
 // channels for the life of the process, and a channel from one bubble cannot be used in another.
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if *only {
+		effort.RunOnly(TestSchedules, TestSeeds_RepeatTheirDecisions)
+	}
+
 	text, compressed := checkpoint.EncodeContent(bytes.Repeat([]byte("a"), 1000), 1)
 	if _, err := checkpoint.DecodeContent(text, compressed, nil); err != nil {
 		panic(err)
@@ -80,8 +85,8 @@ func seeds() func() uint64 {
 // TestSchedules runs random schedules in worker processes. Concurrent schedules in one process
 // would share the global jitter generator and would not be repeatable.
 func TestSchedules(t *testing.T) {
-	if *replay != "" || *repeats > 0 {
-		t.Skip("-replay or -repeats is set")
+	if *replay != "" {
+		t.Skip("-replay is set")
 	}
 	if *tenants && *gateways {
 		t.Fatal("no schedule has both tenants and Gateways")
@@ -280,11 +285,11 @@ func TestReplay(t *testing.T) {
 // A failed schedule is reported by its seed, so most seeds must produce the same decisions twice. Not all of them do,
 // because the Go scheduler also influences a run.
 func TestSeeds_RepeatTheirDecisions(t *testing.T) {
-	if *repeats == 0 {
-		t.Skip("-repeats is not set")
-	}
+	effort.Require(t, effort.Nightly)
+	const repeats = 50
+
 	same := 0
-	for n := range *repeats {
+	for n := range repeats {
 		seed := *firstSeed + uint64(n)
 		first := runOne(t, Options{Seed: seed})
 		second := runOne(t, Options{Seed: seed})
@@ -299,8 +304,8 @@ func TestSeeds_RepeatTheirDecisions(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d of %d seeds repeated their decisions", same, *repeats)
-	if same <= *repeats/2 {
+	t.Logf("%d of %d seeds repeated their decisions", same, repeats)
+	if same <= repeats/2 {
 		t.Error("want more than half")
 	}
 }

@@ -24,6 +24,7 @@ import (
 )
 
 func TestBuild_InheritsOnlyFilesAndEnvironment(t *testing.T) {
+	requireNightly(t)
 	o := fakeRelease(t)
 	tag := o.base
 	config := officialConfig
@@ -85,6 +86,7 @@ func TestBuild_InheritsOnlyFilesAndEnvironment(t *testing.T) {
 }
 
 func TestBuild_RejectsUnusableBase(t *testing.T) {
+	requireNightly(t)
 	for name, tc := range map[string]struct {
 		arch, want string
 		files      []string

@@ -19,6 +19,7 @@ import (
 // TestDemo_InstallsIntoExistingCluster checks that `make demo CONTEXT=...` shows a checkpoint,
 // runs the pushed images, and that demo-down removes everything.
 func TestDemo_InstallsIntoExistingCluster(t *testing.T) {
+	requireNightly(t)
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" {
 		t.Skip("needs HOLDFAST_BIN: run make test-release")

@@ -23,6 +23,7 @@ import (
 // in a chroot as the image's user. It also checks that the chart and the install files reference
 // these images and that the build is reproducible from the recorded base.
 func TestRelease_ImagesRun(t *testing.T) {
+	requireNightly(t)
 	if os.Getenv("HOLDFAST_BIN") == "" || os.Getuid() != 0 {
 		t.Skip("needs HOLDFAST_BIN with helm, and root for chroot: run make test-release")
 	}
@@ -184,5 +185,13 @@ func entrypoint(t *testing.T, root string, config v1.Config, args ...string) *ex
 	return &exec.Cmd{
 		Path: path, Args: append(config.Entrypoint, args...), Env: config.Env, Dir: "/",
 		SysProcAttr: &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: 65532, Gid: 65532}},
+	}
+}
+
+// requireNightly states the level of a slow test, like test/framework/effort, which this module does not import.
+func requireNightly(t *testing.T) {
+	t.Helper()
+	if os.Getenv("HOLDFAST_TEST_LEVEL") != "nightly" {
+		t.Skip("runs with LEVEL=nightly")
 	}
 }

@@ -70,6 +70,7 @@ func TestPush_ChecksAccessBeforeBuilding(t *testing.T) {
 }
 
 func TestImages_FailBeforeBuildingIfBaseIsMissing(t *testing.T) {
+	requireNightly(t)
 	repository := startRegistry(t)
 	out, err := exec.CommandContext(t.Context(), "make", "-C", "../../..", "images", "HAPROXY_IMAGE="+repository+"/missing",
 		"ARCHS="+runtime.GOARCH, "UNRELEASED=1").CombinedOutput()

@@ -10,6 +10,7 @@ import (
 
 // TestSigning_ReleaseVerifiesOnlyWithItsKey runs the commands of docs/tasks/install.md and hack/release/sign.sh.
 func TestSigning_ReleaseVerifiesOnlyWithItsKey(t *testing.T) {
+	requireNightly(t)
 	repository := startRegistry(t)
 	key := filepath.Join(t.TempDir(), "cosign")
 	otherKey := filepath.Join(t.TempDir(), "cosign")

@@ -1,4 +1,4 @@
-// Package effort scales tests down for "go test -short".
+// Package effort lets a test state the level of the runs that include it, and scale itself down for "go test -short".
 package effort
 
 import (
@@ -7,12 +7,10 @@ import (
 	"testing"
 )
 
-// SkipIfShort skips a slow test with -short.
+// SkipIfShort states the usual level of a slow unit test, which is PullRequest.
 func SkipIfShort(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("skipping a slow test with -short")
-	}
+	Require(t, PullRequest)
 }
 
 // Choose returns short with -short, and otherwise full.

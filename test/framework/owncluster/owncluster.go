@@ -16,6 +16,8 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -62,6 +64,25 @@ func (c Cluster) Main(run func() int) int {
 	return code
 }
 
+// Enter is for packages in which each test needs a new cluster, and replaces Main there. It runs the test again inside that
+// cluster's network, where it returns true. In the outer run it returns false, and the test must then return.
+func (c Cluster) Enter(t *testing.T) (isInside bool) {
+	t.Helper()
+	if os.Getenv(insideVariable) != "" {
+		return true
+	}
+
+	t.Setenv(stateVariable, os.Getenv(stateVariable)) // restores the variable, which start sets
+	pattern := "^" + t.Name() + "$"
+	if _, subtests, found := strings.Cut(flag.Lookup("test.run").Value.String(), "/"); found {
+		pattern += "/" + subtests
+	}
+	if code, err := c.runInCluster("-test.run=" + pattern); code != 0 || err != nil {
+		t.Errorf("in a dedicated cluster: exit code %d, error %v", code, err)
+	}
+	return false
+}
+
 // Config returns the client configuration for the cluster, without client-side rate limiting. It
 // works only in tests that Cluster.Main runs.
 func Config(t testing.TB) *rest.Config {
@@ -79,7 +100,7 @@ func Binary(name string) string { return filepath.Join(os.Getenv(BinVariable), n
 
 // runInCluster starts a cluster, runs this test binary again inside its network, and deletes the
 // cluster. On SIGINT or SIGTERM, it stops the inner run and still deletes the cluster.
-func (c Cluster) runInCluster() (code int, err error) {
+func (c Cluster) runInCluster(flags ...string) (code int, err error) {
 	if os.Getenv(BinVariable) == "" {
 		return 0, fmt.Errorf("%s is not set: run make %s", BinVariable, c.Target)
 	}
@@ -95,7 +116,7 @@ func (c Cluster) runInCluster() (code int, err error) {
 	if err := c.prepare(ctx); err != nil {
 		return 0, err
 	}
-	return reexecInside(ctx)
+	return reexecInside(ctx, flags)
 }
 
 // StartEmpty starts a cluster without Holdfast's CRDs, and deletes it when the test ends. The test stays outside the
@@ -154,14 +175,14 @@ func (c Cluster) prepare(ctx context.Context) error {
 	return nil
 }
 
-// reexecInside runs this test binary with the same arguments inside the cluster's network, and
+// reexecInside runs this test binary with the same arguments and more flags inside the cluster's network, and
 // returns its exit code.
-func reexecInside(ctx context.Context) (int, error) {
+func reexecInside(ctx context.Context, flags []string) (int, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return 0, fmt.Errorf("finding the test binary: %w", err)
 	}
-	cmd := Command(ctx, "devcluster", append([]string{"exec", "--", self}, os.Args[1:]...)...)
+	cmd := Command(ctx, "devcluster", slices.Concat([]string{"exec", "--", self}, os.Args[1:], flags)...)
 	cmd.Env = append(os.Environ(), insideVariable+"=1")
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr

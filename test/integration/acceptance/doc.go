@@ -5,7 +5,7 @@
 // binaries, HAProxy, kube-apiserver and etcd. Each test has its own namespace, template and fleet,
 // so the tests can run in parallel. A run ends with a table of timings.
 //
-// Run them with "make acceptance". The test binary starts a development cluster and then
+// Run them with "make test-integration SUITE=acceptance". The test binary starts a development cluster and then
 // re-executes itself inside the cluster's network, where pod addresses are reachable.
 //
 // The tests run in the default mode, or with spec.recovery.strict if the -strict flag is set ("make

@@ -8,6 +8,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -16,12 +17,16 @@ import (
 const parallelism = "16"
 
 func TestMain(m *testing.M) {
-	cluster := owncluster.Cluster{Target: "acceptance", Reuse: true}
+	cluster := owncluster.Cluster{Target: "test-integration SUITE=acceptance", Reuse: true}
 	os.Exit(cluster.Main(func() int {
 		if err := flag.Set("test.parallel", parallelism); err != nil {
 			fmt.Fprintln(os.Stderr, "acceptance:", err)
 			return 1
 		}
+		if effort.Current() < effort.Nightly {
+			effort.RunOnly(TestAllAcceptanceParallel)
+		}
+
 		code := m.Run()
 		timings.print(os.Stdout)
 		return code

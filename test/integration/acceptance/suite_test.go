@@ -20,7 +20,7 @@ var suite = []struct {
 	{"TestLeaseDeletion_EpochsNeverRepeatOrDecrease", TestLeaseDeletion_EpochsNeverRepeatOrDecrease},
 }
 
-// TestAllAcceptanceParallel runs the suite in parallel on one cluster.
+// TestAllAcceptanceParallel runs the suite in parallel on one cluster. All other tests have the level Nightly.
 func TestAllAcceptanceParallel(t *testing.T) {
 	for _, tc := range suite {
 		t.Run(tc.name, func(t *testing.T) {

@@ -10,6 +10,6 @@
 // does not run in a pod, the tests emulate its probes with the settings from manifests/.
 // test/integration/demo tests the real pod.
 //
-// Run the tests with "make conformance". They need the binaries in HOLDFAST_BIN and start their
+// Run the tests with "make test-integration SUITE=aggregation". They need the binaries in HOLDFAST_BIN and start their
 // own cluster.
 package aggregation

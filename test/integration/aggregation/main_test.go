@@ -10,5 +10,5 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	os.Exit(owncluster.Cluster{Target: "conformance", Namespaces: []string{system, edge}}.Main(m.Run))
+	os.Exit(owncluster.Cluster{Target: "test-integration SUITE=aggregation", Namespaces: []string{system, edge}}.Main(m.Run))
 }

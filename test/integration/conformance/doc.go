@@ -14,6 +14,6 @@
 // watchers, errors in the middle of a stream and leaked goroutines. internal/apiserver covers a
 // server that is not ready or is shutting down.
 //
-// Run the test with "make conformance". It needs the development cluster's binaries in
+// Run the test with "make test-integration SUITE=conformance". It needs the development cluster's binaries in
 // HOLDFAST_BIN, and starts and deletes its own cluster.
 package conformance

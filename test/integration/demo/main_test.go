@@ -5,7 +5,6 @@ package demo
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,8 +20,6 @@ import (
 // give more precise messages.
 const startLimit = 8 * time.Minute
 
-var withDemo = flag.Bool("demo", true, "start the demo; set to false for tests that start their own cluster")
-
 func TestMain(m *testing.M) {
 	code, err := runAll(m)
 	if err != nil {
@@ -35,9 +32,6 @@ func TestMain(m *testing.M) {
 // runAll starts the demo, runs the tests, and checks that stopping the demo leaves nothing behind.
 // It starts the demo twice to check that starting is idempotent.
 func runAll(m *testing.M) (int, error) {
-	if flag.Parse(); !*withDemo {
-		return m.Run(), nil
-	}
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" {
 		return 0, errors.New("HOLDFAST_BIN is not set: run make test-integration")

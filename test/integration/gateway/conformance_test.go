@@ -17,11 +17,17 @@ import (
 	"sigs.k8s.io/gateway-api/conformance/utils/suite"
 	"sigs.k8s.io/gateway-api/pkg/features"
 	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 const repository = "https://github.com/holdfast-project/holdfast"
 
 func TestConformance(t *testing.T) {
+	if !enterCluster(t) {
+		return
+	}
+
 	const report = outputDir + "report.yaml"
 	must(t, os.RemoveAll(report))
 	installCRDs(t)
@@ -42,7 +48,7 @@ func TestConformance(t *testing.T) {
 	}
 
 	want := map[string]reportv1.Statistics{"GATEWAY-HTTP core": {Passed: 36}, "GATEWAY-GRPC core": {Passed: 14}, "GATEWAY-TLS core": {Passed: 19}}
-	if *coreOnly {
+	if effort.Current() < effort.Nightly {
 		// The profiles add their core features. Without a list, the suite reads it from the GatewayClass.
 		options.SupportedFeatures = []features.FeatureName{features.SupportGateway}
 	} else {

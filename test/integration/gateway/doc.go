@@ -7,5 +7,5 @@
 //   - The cluster has no images, so the suite's containers get a command and POD_IP. Its CoreDNS only sleeps.
 //
 // It is a separate Go module, so that Holdfast does not depend on the suite. Run it with make gateway-conformance.
-// Each test needs an empty cluster, and so its own run of go test.
+// Each test starts an empty cluster.
 package gateway

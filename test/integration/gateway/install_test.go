@@ -12,11 +12,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // TestHelm turns the Gateway API on and off in a running fleet. Helm fails unless the template becomes Ready.
 func TestHelm(t *testing.T) {
+	effort.Require(t, effort.Nightly)
+	if !enterCluster(t) {
+		return
+	}
+
 	const on, off = "gatewayAPI.enabled=true,spec.ingress.gatewayAPI.gateways={*}", "gatewayAPI.enabled=false"
 	expectRefusal := func(value, want string) {
 		t.Helper()
@@ -42,6 +48,11 @@ func TestHelm(t *testing.T) {
 }
 
 func TestKustomize(t *testing.T) {
+	effort.Require(t, effort.Nightly)
+	if !enterCluster(t) {
+		return
+	}
+
 	saveLog(t, "edge")
 	installCRDs(t)
 	kube(t, "apply", "--server-side", "-k", "testdata/kustomize")

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -21,6 +22,11 @@ const (
 
 // TestInternalGateway follows the guide to a public and an internal fleet, with the CRDs of v1.7.
 func TestInternalGateway(t *testing.T) {
+	effort.Require(t, effort.Nightly)
+	if !enterCluster(t) {
+		return
+	}
+
 	saveLog(t, "edge")
 	saveLog(t, "internal")
 	kube(t, "apply", "--server-side", "-f", owncluster.Binary(newCRD))

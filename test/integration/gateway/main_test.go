@@ -19,17 +19,17 @@ const (
 )
 
 var (
-	coreOnly = flag.Bool("core-only", false, "omit the extended features")
-	source   = flag.String("gateway-api-source", "", "directory of the Gateway API's Go module, which has its examples")
-	reuse    = flag.Bool("reuse", false, "use and keep the running cluster that HOLDFAST_DEVCLUSTER names")
+	source = flag.String("gateway-api-source", "", "directory of the Gateway API's Go module, which has its examples")
+	reuse  = flag.Bool("reuse", false, "use and keep the running cluster that HOLDFAST_DEVCLUSTER names")
 
 	kube = owncluster.Kubectl
 	must = owncluster.Must
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	os.Exit(owncluster.Cluster{Target: "gateway-conformance", Reuse: *reuse}.Main(m.Run))
+// enterCluster gives the test a cluster of its own. The test must return if the result is false.
+func enterCluster(t *testing.T) bool {
+	t.Helper()
+	return owncluster.Cluster{Target: "gateway-conformance", Reuse: *reuse}.Enter(t)
 }
 
 func installCRDs(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	bystanderFor = flag.Duration("bystander-for", 0, "duration of the test of a busy tenant's bystander; see make bystander")
+	bystanderFor = flag.Duration("bystander-for", 5*time.Minute, "duration of the test of a busy tenant's bystander")
 	tenantPause  = flag.Duration("tenant-pause", 0, "pause between the busy tenant's rounds of changes")
 )
 
@@ -67,9 +67,8 @@ var tenantEdits = []map[string]string{
 
 // TestBystander_IsUnaffectedByBusyTenant checks that one tenant's routine changes never harm another tenant.
 func TestBystander_IsUnaffectedByBusyTenant(t *testing.T) {
-	if *bystanderFor == 0 || *kubeContext != "" {
-		t.Skip("run make bystander without CONTEXT; the proxies must reach applications in the test's process")
-	}
+	requireMode(t, "bystander")
+	requireOwnCluster(t)
 	applyManifests(t, shippedManifests(t))
 	newSuite(t).run(t, "BusyTenant", func(s *scenario) (repair func()) {
 		proxies, err := s.readyPods(s.t.Context(), proxySelector)

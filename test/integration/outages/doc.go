@@ -19,7 +19,7 @@
 // number. A response from an endpoint that should have stopped counts as a failed request, because
 // in a real cluster its address is dead or belongs to another tenant.
 //
-// To add a scenario, write a function in scenarios_test.go and add it to the table there.
+// To add a scenario, write a function in scenarios_test.go and add it to the table there, with its level.
 //
 // By default, the tests start a development cluster and run inside its network. With
 // "make outages CONTEXT=name", they use the demo that "make demo CONTEXT=name" installed, and reach
@@ -29,11 +29,13 @@
 // "make e2e" installs the chart in a cluster with real kubelets. It runs the same scenarios there,
 // and those in e2e_test.go: upgrades, restarts, and drained, rebooted or lost nodes.
 //
-// "make recovery-churn" is a long run that measures how often the fleet is recoverable while
-// endpoints change, and kills its leader repeatedly.
+// The flag -mode selects a longer test instead of the outages, as in "make outages MODE=healthy-churn":
 //
-// "make healthy-churn" checks that Serving is never False during routine operations.
-// "make healthy-apps" checks that no healthy application is reported as unreachable.
+//	recovery-churn   measures how often the fleet is recoverable while endpoints change, and kills its leader repeatedly
+//	healthy-churn    checks that Serving is never False during routine operations
+//	healthy-apps     checks that no healthy application is reported as unreachable
+//	bystander        checks that a busy tenant does not harm another
+//	library-upgrade  upgrades with Helm to harmless and harmful builds of the controller
 //
-// "make test-upgrade FROM=directory" checks an upgrade from a built checkout of the previous release.
+// "make test-upgrade", "make e2e" and "make e2e-upgrade" prepare and select the modes upgrade, e2e and e2e-upgrade.
 package outages

@@ -5,61 +5,56 @@ package outages
 import (
 	"slices"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // The scenarios that need real kubelets run before and after those of the outage suite.
 var (
 	releaseScenarios = []namedScenario{
-		{"Installation", installation, fleetReady},
-		{"HelmUpgrade", helmUpgrade, fleetReady},
-		{"HelmLockout", helmLockout, templateRejected},
-		{"HelmKeepsPin", helmKeepsPin, fleetPinned},
-		{"HelmGatewayAPI", helmGatewayAPI, fleetReady},
-		{"RollingRestart", rollingRestart, fleetReady},
-		{"WrongImageTag", wrongImageTag, fleetReady},
-		{"DaemonSetWithHostPort", daemonSetWithHostPort, fleetReady},
-		{"HostNetworkRollout", hostNetworkRollout, fleetReady},
+		{"Installation", installation, fleetReady, effort.Quick},
+		{"HelmUpgrade", helmUpgrade, fleetReady, effort.Quick},
+		{"HelmLockout", helmLockout, templateRejected, effort.Nightly},
+		{"HelmKeepsPin", helmKeepsPin, fleetPinned, effort.Nightly},
+		{"HelmGatewayAPI", helmGatewayAPI, fleetReady, effort.Nightly},
+		{"RollingRestart", rollingRestart, fleetReady, effort.Nightly},
+		{"WrongImageTag", wrongImageTag, fleetReady, effort.Quick},
+		{"DaemonSetWithHostPort", daemonSetWithHostPort, fleetReady, effort.Nightly},
+		{"HostNetworkRollout", hostNetworkRollout, fleetReady, effort.Nightly},
 	}
 	nodeScenarios = []namedScenario{
 		// A node is drained, or the leader's node is lost while the template is broken. The other proxy keeps serving, and
 		// replacements start. This also describes NodeLostWithBrokenTemplate.
-		{"NodeDrained", nodeDrained, fleetReady},
+		{"NodeDrained", nodeDrained, fleetReady, effort.Nightly},
 		// A proxy's node reboots while no controller of either kind runs, and an Ingress is deleted. That proxy serves nothing
 		// until a controller returns. The other one keeps serving.
-		{"NodeRebooted", nodeRebooted, fleetReady},
-		{"NodeLostWithBrokenTemplate", nodeLost, templateRejected},
-		{"NodeLostWhileRenderBlocked", nodeLostWhileRenderBlocked, fleetReady},
+		{"NodeRebooted", nodeRebooted, fleetReady, effort.Nightly},
+		{"NodeLostWithBrokenTemplate", nodeLost, templateRejected, effort.Nightly},
+		{"NodeLostWhileRenderBlocked", nodeLostWhileRenderBlocked, fleetReady, effort.Nightly},
 	}
 )
 
-// This test comes first, because the next one leaves its release installed.
+// This test comes before TestEndToEnd_KeepsServing, which leaves its release installed.
 func TestEndToEnd_HelmUpgradesAndRollsBack(t *testing.T) {
-	if *chart == "" || *kubeContext == "" {
-		t.Skip("run make e2e")
-	}
+	requireMode(t, "e2e")
+	effort.Require(t, effort.Nightly)
 	t.Run("Helm3Lifecycle", func(t *testing.T) { helmClient(*helm3).testLifecycle(t, "Helm3Lifecycle") })
 	t.Run("Helm4Lifecycle", func(t *testing.T) { builtHelm().testLifecycle(t, "Helm4Lifecycle") })
-	t.Run("PreviousRelease", func(t *testing.T) {
-		if *oldChart == "" {
-			t.Skip("run make e2e-upgrade")
-		}
-		builtHelm().installForTest(t, *oldChart)
-		newSuite(t).run(t, "PreviousRelease", upgradeFromPreviousRelease)
-	})
+}
+
+func TestEndToEnd_UpgradesFromPreviousRelease(t *testing.T) {
+	requireMode(t, "e2e-upgrade")
+	builtHelm().installForTest(t, *oldChart)
+	newSuite(t).run(t, "PreviousRelease", upgradeFromPreviousRelease)
 }
 
 func TestEndToEnd_KeepsServing(t *testing.T) {
-	if *chart == "" || *kubeContext == "" {
-		t.Skip("run make e2e")
-	}
+	requireMode(t, "e2e")
 	t.Cleanup(func() {
 		if t.Failed() {
 			logCluster(t)
 		}
 	})
 	installChart(t)
-	s := newSuite(t)
-	for _, sc := range slices.Concat(releaseScenarios, scenarios, nodeScenarios) {
-		s.run(t, sc.name, sc.playAndCheckVerdict)
-	}
+	newSuite(t).runScenarios(t, slices.Concat(releaseScenarios, scenarios, nodeScenarios))
 }

@@ -18,16 +18,14 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-var healthyFor = flag.Duration("healthy-for", 0, "duration of the test for false alarms; see make healthy-churn")
+var healthyFor = flag.Duration("healthy-for", 5*time.Minute, "duration of the test for false alarms")
 
 // healthyChurnRate is in endpoint changes per second. The backend's ports last for longer than churnGrace.
 const healthyChurnRate = 4
 
 // TestServing_NeverFalseInHealthyFleet checks that routine operations cause no false alarm.
 func TestServing_NeverFalseInHealthyFleet(t *testing.T) {
-	if *healthyFor == 0 {
-		t.Skip("run make healthy-churn")
-	}
+	requireMode(t, "healthy-churn")
 	if *kubeContext == "" {
 		applyManifests(t, shippedManifests(t))
 	}

@@ -111,9 +111,8 @@ func (s *scenario) keepBusy(target *site) {
 }
 
 func TestLibraryUpgrade_PassesThroughCanary(t *testing.T) {
-	if !*hasBuilds || *kubeContext != "" {
-		t.Skip("run make test-library-upgrade")
-	}
+	requireMode(t, "library-upgrade")
+	requireOwnCluster(t)
 	installBuild(t, upgradeArgs(chartSource, currentBuild, podAddress)...)
 	suite := newSuite(t)
 	suite.run(t, "CodeKeepsOutput", codeKeepsOutput)

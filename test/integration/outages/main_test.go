@@ -4,6 +4,7 @@ package outages
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 )
 
 var (
+	mode        = flag.String("mode", "outages", "the tests to run; the package comment lists the modes")
 	kubeContext = flag.String("context", "", "kubeconfig context of a cluster that runs the demo, or that -chart is installed in; by default, the tests start their own cluster")
 	chart       = flag.String("chart", "", "packaged chart to install in the cluster of -context; see make e2e")
 	nextChart   = flag.String("next-chart", "", "packaged chart of a later release, to which the tests upgrade -chart")
@@ -20,13 +22,42 @@ var (
 	nodeScript  = flag.String("nodes", "", "script that created the nodes of -context, such as hack/e2e/nodes.sh; without it, no node is drained or stopped")
 	credentials = flag.String("pull-credentials", "", "Docker config.json with which the nodes pull the images of -chart")
 	waitLimit   = flag.Duration("wait", 45*time.Second, "timeout for each change to take effect")
-	hasBuilds   = flag.Bool("library-builds", false, "hack/test/library-builds.sh has run; see make test-library-upgrade")
 	upgradeFrom = flag.String("upgrade-from", "", "checkout of the previous release; see make test-upgrade")
 )
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); *kubeContext != "" {
-		os.Exit(m.Run())
+// isModeKnown is true once a test has run for -mode.
+var isModeKnown bool
+
+// requireMode skips the test unless -mode selects it. Each mode gets a new cluster, because its tests install Holdfast.
+func requireMode(t *testing.T, name string) {
+	t.Helper()
+	if *mode != name {
+		t.Skip("runs with -mode=" + name)
 	}
-	os.Exit(owncluster.Cluster{Target: "outages", Namespaces: []string{fleetNamespace}}.Main(m.Run))
+	isModeKnown = true
+}
+
+// requireOwnCluster skips the test in an existing cluster, whose pods cannot reach this process or run other builds.
+func requireOwnCluster(t *testing.T) {
+	t.Helper()
+	if *kubeContext != "" {
+		t.Skip("does not run with CONTEXT")
+	}
+}
+
+func TestMain(m *testing.M) {
+	run := func() int {
+		code := m.Run()
+		if !isModeKnown {
+			fmt.Fprintf(os.Stderr, "no test has run with -mode=%s; test/integration/outages/doc.go lists the modes\n", *mode)
+			return 1
+		}
+		return code
+	}
+
+	flag.Parse()
+	if *kubeContext != "" {
+		os.Exit(run())
+	}
+	os.Exit(owncluster.Cluster{Target: "outages", Namespaces: []string{fleetNamespace}}.Main(run))
 }

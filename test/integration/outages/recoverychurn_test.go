@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	sampleFor           = flag.Duration("sample-for", 0, "duration of each measurement of the Recoverable condition; see make recovery-churn")
-	kills               = flag.Int("kills", 0, "number of leader kills after which one proxy is added")
-	killsWithoutProxies = flag.Int("kills-without-proxies", 0, "number of leader kills before which all proxies are removed")
+	sampleFor           = flag.Duration("sample-for", 5*time.Minute, "duration of each measurement of the Recoverable condition")
+	kills               = flag.Int("kills", 20, "number of leader kills after which one proxy is added")
+	killsWithoutProxies = flag.Int("kills-without-proxies", 5, "number of leader kills before which all proxies are removed")
 	killWithin          = flag.Duration("kill-within", 10*time.Second, "upper limit of the random time for which a leader deploys before it is killed")
 )
 
@@ -35,9 +35,7 @@ var churnRates = []float64{0.5, 10}
 // TestRecovery_WorksUnderChurn measures how often a fleet whose endpoints keep changing is shown as
 // recoverable, and checks that it does recover when its leader is killed.
 func TestRecovery_WorksUnderChurn(t *testing.T) {
-	if *sampleFor == 0 && *kills == 0 && *killsWithoutProxies == 0 {
-		t.Skip("run make recovery-churn")
-	}
+	requireMode(t, "recovery-churn")
 	if *kubeContext == "" {
 		applyManifests(t, shippedManifests(t))
 	}

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // namedScenario is a row of the suite. Its function causes an outage, checks what must still work,
@@ -28,6 +29,7 @@ type namedScenario struct {
 	play func(*scenario) (repair func())
 	// verdict is what a viewer must see before the repair.
 	verdict verdict
+	level   effort.Level
 }
 
 func (n namedScenario) playAndCheckVerdict(s *scenario) (repair func()) {
@@ -40,181 +42,188 @@ func (n namedScenario) playAndCheckVerdict(s *scenario) (repair func()) {
 // development cluster. A comment describes an outage, and then its result.
 var scenarios = []namedScenario{
 	// The template has a typo, and the controllers restart. All routes stay.
-	{"TypoAndRestarts", typoAndRestarts, templateRejected},
-	{"TemplateErrorAndRollout", templateErrorAndRollout, templateRejected},
+	{"TypoAndRestarts", typoAndRestarts, templateRejected, effort.PullRequest},
+	{"TemplateErrorAndRollout", templateErrorAndRollout, templateRejected, effort.Nightly},
 	// The default certificate is deleted. Only the hosts that use it are affected.
-	{"DefaultCertificateDeleted", defaultCertificateDeleted, fleetReady},
+	{"DefaultCertificateDeleted", defaultCertificateDeleted, fleetReady, effort.Nightly},
 	// A tenant adds invalid or oversized objects, or deletes a required ConfigMap. Only that tenant is affected. This also
 	// describes OversizedObjectsBetweenLeaders and RequiredConfigMapDeleted.
-	{"BadObjectsAmongMany", badObjectsAmongMany, fleetReady},
-	{"OversizedObjectsBetweenLeaders", oversizedObjectsBetweenLeaders, fleetReady},
-	{"RejectedRenewalAndRestart", rejectedRenewalAndRestart, fleetReady},
-	{"RequiredConfigMapDeleted", requiredConfigMapDeleted, fleetReady},
+	{"BadObjectsAmongMany", badObjectsAmongMany, fleetReady, effort.PullRequest},
+	{"OversizedObjectsBetweenLeaders", oversizedObjectsBetweenLeaders, fleetReady, effort.Nightly},
+	{"RejectedRenewalAndRestart", rejectedRenewalAndRestart, fleetReady, effort.PullRequest},
+	{"RequiredConfigMapDeleted", requiredConfigMapDeleted, fleetReady, effort.Nightly},
 	// The template is deleted and recreated. The proxies keep serving, and the new template takes them over.
-	{"TemplateRecreated", templateRecreated, noView},
+	{"TemplateRecreated", templateRecreated, noView, effort.Nightly},
 	// A valid template breaks the readiness path, or moves the status port or the HTTPS port. Only the canary pod is affected,
 	// until it is restored. This also describes StatusPortReplaced and HTTPSPortMoved.
-	{"ReadinessPathRenamed", readinessPathRenamed, templateRejected},
-	{"StatusPortReplaced", statusPortReplaced, templateRejected},
-	{"StatusPortMovedInSteps", statusPortMovedInSteps, fleetReady},
-	{"HTTPSPortMoved", httpsPortMoved, templateRejected},
-	{"GoodTemplateChange", goodTemplateChange, fleetReady},
+	{"ReadinessPathRenamed", readinessPathRenamed, templateRejected, effort.Nightly},
+	{"StatusPortReplaced", statusPortReplaced, templateRejected, effort.Nightly},
+	{"StatusPortMovedInSteps", statusPortMovedInSteps, fleetReady, effort.Nightly},
+	{"HTTPSPortMoved", httpsPortMoved, templateRejected, effort.Nightly},
+	{"GoodTemplateChange", goodTemplateChange, fleetReady, effort.Nightly},
 	// A rule, a redirect, a default allow list or a default auth-url locks all visitors out. Two proxies fail requests for
 	// about five seconds each, one after the other. The template is then rejected. This also describes LockoutByAllowList,
 	// LockoutByAuthURL and LockoutByRedirect.
-	{"LockoutByRule", lockoutByRule, templateRejected},
-	{"LockoutByAllowList", lockoutByAllowList, templateRejected},
-	{"LockoutByAuthURL", lockoutByAuthURL, templateRejected},
-	{"LockoutByRedirect", lockoutByRedirect, templateRejected},
+	{"LockoutByRule", lockoutByRule, templateRejected, effort.Nightly},
+	{"LockoutByAllowList", lockoutByAllowList, templateRejected, effort.Nightly},
+	{"LockoutByAuthURL", lockoutByAuthURL, templateRejected, effort.Nightly},
+	{"LockoutByRedirect", lockoutByRedirect, templateRejected, effort.Nightly},
 	// Twenty harmless templates arrive while a scanner runs and two applications fail. Each passes its first canary.
-	{"HarmlessChangesAmidErrors", harmlessChangesAmidErrors, fleetReady},
+	{"HarmlessChangesAmidErrors", harmlessChangesAmidErrors, fleetReady, effort.Nightly},
 	// A harmless template arrives while responses take eight seconds, or just after the busiest site was redirected. It passes
 	// its canary. This also describes HarmlessChangeWithRedirect.
-	{"HarmlessChangeOfSlowFleet", harmlessChangeOfSlowFleet, fleetReady},
-	{"HarmlessChangeWithRedirect", harmlessChangeWithRedirect, fleetReady},
+	{"HarmlessChangeOfSlowFleet", harmlessChangeOfSlowFleet, fleetReady, effort.Nightly},
+	{"HarmlessChangeWithRedirect", harmlessChangeWithRedirect, fleetReady, effort.Nightly},
 	// The fleet is rolled back while a canary observes traffic. The rollback does not wait.
-	{"RollbackDuringObservation", rollbackDuringObservation, fleetPinned},
-	{"BadObjectsKeepChanging", badObjectsKeepChanging, fleetReady},
+	{"RollbackDuringObservation", rollbackDuringObservation, fleetPinned, effort.Nightly},
+	{"BadObjectsKeepChanging", badObjectsKeepChanging, fleetReady, effort.Nightly},
 	// A required HTTP resource is unreachable, and the controllers restart. Its stored content is used.
-	{"HTTPResourceUnreachable", httpResourceUnreachable, fleetReady},
+	{"HTTPResourceUnreachable", httpResourceUnreachable, fleetReady, effort.PullRequest},
 	// The stored inputs are lost while the template is broken. All routes stay, and edits wait. This also describes
 	// InputSecretsMissing.
-	{"InputSecretsDamaged", inputSecretsDamaged, fleetFrozen},
-	{"InputSecretsMissing", inputSecretsMissing, fleetFrozen},
+	{"InputSecretsDamaged", inputSecretsDamaged, fleetFrozen, effort.Nightly},
+	{"InputSecretsMissing", inputSecretsMissing, fleetFrozen, effort.Nightly},
 	// Nothing can be rendered, and the leader crashes. New proxies start from the checkpoint.
-	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, fleetFrozen},
-	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen},
-	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
+	{"RenderBlockedAfterCrash", renderBlockedAfterCrash, fleetFrozen, effort.Quick},
+	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen, effort.Nightly},
+	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen, effort.Nightly},
 	// A proxy starts from the checkpoint, and the controllers and its agent then stop. It enforces source lists,
 	// authentication, client certificates and rate limits.
-	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen},
-	{"ExpansionAndBack", expansionAndBack, templateRejected},
+	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen, effort.Nightly},
+	{"ExpansionAndBack", expansionAndBack, templateRejected, effort.Nightly},
 	// Both controllers crash in a loop, or are scaled to zero. The recovery controller sends endpoints and starts new proxies.
 	// This also describes NoControllerRuns.
-	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
-	{"NoControllerRuns", noControllerRuns, fleetReady},
-	{"ControllersKilledAfterChange", controllersKilledAfterChange, fleetReady},
+	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady, effort.Nightly},
+	{"NoControllerRuns", noControllerRuns, fleetReady, effort.Nightly},
+	{"ControllersKilledAfterChange", controllersKilledAfterChange, fleetReady, effort.Nightly},
 	// Both controllers are killed when the first proxy enforces a new allow list. A new proxy enforces it too.
-	{"ControllersKilledDuringChange", controllersKilledDuringChange, fleetReady},
+	{"ControllersKilledDuringChange", controllersKilledDuringChange, fleetReady, effort.Nightly},
 	// Both controllers are killed during a change that has no checkpoint and has missed one proxy. A new proxy starts from the
 	// delta. The missed proxy follows when the controllers return.
-	{"ControllersKilledWithPodBehind", controllersKilledWithPodBehind, fleetReady},
+	{"ControllersKilledWithPodBehind", controllersKilledWithPodBehind, fleetReady, effort.Nightly},
 	// All Ingresses are deleted, and 30 changes follow within a minute. The sites fail until a rollback serves them with their
 	// certificates. New proxies start.
-	{"RollbackAfterPrune", rollbackAfterPrune, fleetPinned},
+	{"RollbackAfterPrune", rollbackAfterPrune, fleetPinned, effort.Nightly},
 	// A valid template denies one site, and passes its canary. The site fails until a rollback. No request fails afterwards,
 	// through a restart, the repair and resuming.
-	{"RollbackOfValidTemplate", rollbackOfValidTemplate, fleetPinned},
+	{"RollbackOfValidTemplate", rollbackOfValidTemplate, fleetPinned, effort.Nightly},
 	// Both controllers crash before a change has a checkpoint, and its delta is deleted. New proxies start after a rollback,
 	// which the recovery controller applies.
-	{"RollbackWithoutControllers", rollbackWithoutControllers, fleetPinned},
+	{"RollbackWithoutControllers", rollbackWithoutControllers, fleetPinned, effort.Nightly},
 	// One team's typo is held, the fleet is rolled back for another team, the controllers restart, and the fleet resumes. The
 	// first team's site fails no request, and the undone edit never returns.
-	{"RollbackWithHeldTypo", rollbackWithHeldTypo, fleetPinned},
+	{"RollbackWithHeldTypo", rollbackWithHeldTypo, fleetPinned, effort.Nightly},
 	// A pause races with a new allow list. Once the path is closed, it stays closed.
-	{"PauseRacesWithAllowList", pauseRacesWithAllowList, fleetPinned},
+	{"PauseRacesWithAllowList", pauseRacesWithAllowList, fleetPinned, effort.Nightly},
 	// The pin is misspelled. Changes wait, which is reported. New proxies start.
-	{"PinMisspelled", pinMisspelled, pinUnusable},
+	{"PinMisspelled", pinMisspelled, pinUnusable, effort.Nightly},
 	// The controller that sends a proxy its endpoints is killed, frozen or cut off. The proxy changes to another one. A moved
 	// application can fail for up to 15 seconds. This also describes SenderFrozen and SenderCutOff.
-	{"SenderKilled", senderKilled, fleetReady},
-	{"SenderFrozen", senderFrozen, fleetReady},
-	{"SenderCutOff", senderCutOff, fleetReady},
+	{"SenderKilled", senderKilled, fleetReady, effort.Nightly},
+	{"SenderFrozen", senderFrozen, fleetReady, effort.PullRequest},
+	{"SenderCutOff", senderCutOff, fleetReady, effort.Nightly},
 	// HAProxy or its agent restarts while no controller of either kind runs. The proxy keeps its last endpoints. This also
 	// describes AgentRestartsWithoutSender.
-	{"HAProxyRestartsWithoutSender", haproxyRestartsWithoutSender, fleetReady},
-	{"AgentRestartsWithoutSender", agentRestartsWithoutSender, fleetReady},
+	{"HAProxyRestartsWithoutSender", haproxyRestartsWithoutSender, fleetReady, effort.Nightly},
+	{"AgentRestartsWithoutSender", agentRestartsWithoutSender, fleetReady, effort.Nightly},
 	// An authentication server moves, and its old address admits everyone. Only the new address is asked.
-	{"AuthServerMoved", authServerMoved, fleetFrozen},
+	{"AuthServerMoved", authServerMoved, fleetFrozen, effort.Nightly},
 	// A tenant mistypes a timeout, a port or a Service, or applies an Ingress before its renamed Service. The previous
 	// revision stays, also after a restart. The ServedRoute names the mistake.
-	{"TenantMistakes", tenantMistakes, fleetReady},
-	{"ServiceSwitched", serviceSwitched, fleetReady},
-	{"ServiceSwitchedWithOldWorkers", serviceSwitchedWithOldWorkers, fleetReady},
-	{"AdminPortsAsEndpoints", adminPortsAsEndpoints, fleetReady},
-	{"ThousandEndpointChanges", thousandEndpointChanges, fleetReady},
+	{"TenantMistakes", tenantMistakes, fleetReady, effort.Nightly},
+	{"ServiceSwitched", serviceSwitched, fleetReady, effort.Nightly},
+	{"ServiceSwitchedWithOldWorkers", serviceSwitchedWithOldWorkers, fleetReady, effort.Nightly},
+	{"AdminPortsAsEndpoints", adminPortsAsEndpoints, fleetReady, effort.Nightly},
+	{"ThousandEndpointChanges", thousandEndpointChanges, fleetReady, effort.Nightly},
 	// Ten Services hang under load, and a route is added. Their excess requests are shed. Other sites are not affected.
-	{"TenServicesHang", tenServicesHang, fleetReady},
+	{"TenServicesHang", tenServicesHang, fleetReady, effort.Nightly},
 	// An Ingress passes haproxy -c, but needs a port that is in use in the proxies. The Ingress is held, and new proxies
 	// start. No request fails.
-	{"PortInUse", portInUse, fleetReady},
+	{"PortInUse", portInUse, fleetReady, effort.Nightly},
 	// haproxy -c hangs on one Ingress. The Ingress is held. Other changes wait for each timeout of 30 seconds.
-	{"CheckHangs", checkHangs, fleetFrozen},
+	{"CheckHangs", checkHangs, fleetFrozen, effort.Nightly},
 	// A certificate is renewed with one that is invalid, expired or for another host. The previous certificate stays, also
 	// after a restart.
-	{"UnusableRenewals", unusableRenewals, fleetReady},
+	{"UnusableRenewals", unusableRenewals, fleetReady, effort.Nightly},
 	// An older Ingress of another namespace names a served host. The host keeps its owner and its certificate, also after a
 	// restart.
-	{"HostClaimedByOlderIngress", hostClaimedByOlderIngress, fleetReady},
-	{"DefaultCertificateMisspelled", defaultCertificateMisspelled, templateRejected},
+	{"HostClaimedByOlderIngress", hostClaimedByOlderIngress, fleetReady, effort.Nightly},
+	{"DefaultCertificateMisspelled", defaultCertificateMisspelled, templateRejected, effort.Nightly},
 	// The default certificate is overwritten with that of another domain. The routed hosts that it covered keep it, also after
 	// a restart.
-	{"DefaultCertificateOfOtherDomain", defaultCertificateOfOtherDomain, fleetReady},
+	{"DefaultCertificateOfOtherDomain", defaultCertificateOfOtherDomain, fleetReady, effort.Nightly},
 	// A custom template that lists its servers has a typo that only large backends trigger. The listed servers go stale, which
 	// is reported.
-	{"TypoForLargeBackends", typoForLargeBackends, notRendering},
+	{"TypoForLargeBackends", typoForLargeBackends, notRendering, effort.Nightly},
 	// A valid template names the wrong Ingress class, and would remove all routes. The template is refused. All routes stay.
-	{"ClassTypo", classTypo, templateRejected},
+	{"ClassTypo", classTypo, templateRejected, effort.PullRequest},
 	// Oversized Ingresses become active when the owner of their host is deleted. Only their tenant is affected.
-	{"DormantIngressesActivated", dormantIngressesActivated, fleetReady},
+	{"DormantIngressesActivated", dormantIngressesActivated, fleetReady, effort.Nightly},
 	// The canary pod is lost while it tests a harmless template. Another pod tests the template.
-	{"CanaryPodLost", canaryPodLost, fleetReady},
+	{"CanaryPodLost", canaryPodLost, fleetReady, effort.Nightly},
 	// The URL of a deny list changes during a restart, and the new one is unreachable. The stored list stays in use.
-	{"ListMovedBetweenLeaders", listMovedBetweenLeaders, fleetReady},
-	{"EndpointsUnready", endpointsUnready, fleetReady},
-	{"LeaseUpdatesDenied", leaseUpdatesDenied, reportMissing},
+	{"ListMovedBetweenLeaders", listMovedBetweenLeaders, fleetReady, effort.Nightly},
+	{"EndpointsUnready", endpointsUnready, fleetReady, effort.Nightly},
+	{"LeaseUpdatesDenied", leaseUpdatesDenied, reportMissing, effort.Nightly},
 	// holdfast-auth hangs. It is restarted. Only routes with authentication fail meanwhile.
-	{"AuthFrozen", authFrozen, fleetReady},
-	{"ProxiesScaledToZero", proxiesScaledToZero, noReadyProxy},
-	{"ProxiesCannotStart", proxiesCannotStart, noReadyProxy},
-	{"GatewayWeightsShifted", gatewayWeightsShifted, fleetReady},
-	{"GatewayTakesOverHost", gatewayTakesOverHost, fleetReady},
-	{"GatewayWithoutControllers", gatewayWithoutControllers, fleetReady},
+	{"AuthFrozen", authFrozen, fleetReady, effort.Nightly},
+	{"ProxiesScaledToZero", proxiesScaledToZero, noReadyProxy, effort.Nightly},
+	{"ProxiesCannotStart", proxiesCannotStart, noReadyProxy, effort.Nightly},
+	{"GatewayWeightsShifted", gatewayWeightsShifted, fleetReady, effort.Nightly},
+	{"GatewayTakesOverHost", gatewayTakesOverHost, fleetReady, effort.Nightly},
+	{"GatewayWithoutControllers", gatewayWithoutControllers, fleetReady, effort.Nightly},
 	// A Gateway is deleted, or a listener's hostname is mistyped. Its sites fail until a rollback. No request fails
 	// afterwards, through a restart, the repair and resuming. This also describes GatewayListenerMistyped.
-	{"GatewayDeleted", gatewayDeleted, fleetPinned},
+	{"GatewayDeleted", gatewayDeleted, fleetPinned, effort.Nightly},
 	// One of two Gateways is deleted and recreated, while another namespace's Ingress names one of its hosts. That Ingress
 	// does not get the host, even after a restart. The route serves it again.
-	{"GatewayRecreated", gatewayRecreated, fleetReady},
-	{"GatewayListenerMistyped", gatewayListenerMistyped, fleetPinned},
+	{"GatewayRecreated", gatewayRecreated, fleetReady, effort.Nightly},
+	{"GatewayListenerMistyped", gatewayListenerMistyped, fleetPinned, effort.Nightly},
 	// In a fleet with only HTTPRoutes, a template locks all visitors out, or denies a site that has a probe. The canary
 	// rejects it, as with Ingresses.
-	{"GatewayHarmfulTemplates", gatewayHarmfulTemplates, templateRejected},
+	{"GatewayHarmfulTemplates", gatewayHarmfulTemplates, templateRejected, effort.Nightly},
 	// An edit of an HTTPRoute is invalid, and the controllers restart. The previous revision stays, also in a new proxy. The
 	// route's status says so.
-	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady},
+	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady, effort.Nightly},
 	// A ListenerSet is deleted and recreated, and so is its Gateway, while a stranger names its host and the controllers
 	// restart. The site returns to its owner. A new proxy serves it from the checkpoint, and a rollback restores it.
-	{"ListenerSetRecreated", listenerSetRecreated, fleetPinned},
+	{"ListenerSetRecreated", listenerSetRecreated, fleetPinned, effort.Nightly},
 	// Passthrough is turned on, and an Ingress moves to a TLSRoute whose pod checks client certificates. The route is deleted
 	// and restricted, the setting is removed, the proxies restart, and the controllers stop. No request to a decrypted site
 	// fails. The gate keeps the setting. Handshakes reach the pod after a rollback, and through a proxy that started from the
 	// checkpoint.
-	{"TLSPassthrough", tlsPassthrough, fleetReady},
+	{"TLSPassthrough", tlsPassthrough, fleetReady, effort.Nightly},
 	// The CA of a BackendTLSPolicy is rotated 20 times, while its pods are replaced. No request fails, and HAProxy does not
 	// reload. A certificate of the removed CA is refused.
-	{"BackendCARotated", backendCARotated, fleetReady},
+	{"BackendCARotated", backendCARotated, fleetReady, effort.Nightly},
 	// Pods have a wrong CA, a wrong name, an expired certificate or no TLS. Their CA is deleted, their routes' edits are held,
 	// and the controllers restart. They get no request, not even from a proxy that starts from the checkpoint. Modifying its
 	// stored CA makes that checkpoint Damaged.
-	{"BackendImpostors", backendImpostors, fleetReady},
-	{"UnreachablePods", unreachablePods, fleetReady},
+	{"BackendImpostors", backendImpostors, fleetReady, effort.Nightly},
+	{"UnreachablePods", unreachablePods, fleetReady, effort.Nightly},
 	// The CRD of GRPCRoute is deleted, or stops serving v1. If it is unused, changes continue. Otherwise its routes keep
 	// working, and changes wait.
-	{"GatewayOptionalCRD", gatewayOptionalCRD, fleetReady},
-	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
+	{"GatewayOptionalCRD", gatewayOptionalCRD, fleetReady, effort.Nightly},
+	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen, effort.Nightly},
 	// etcd is restored from a backup. The proxies follow the restored endpoints.
-	{"EtcdRestored", etcdRestored, fleetReady},
+	{"EtcdRestored", etcdRestored, fleetReady, effort.Nightly},
+}
+
+// runScenarios runs the scenarios of the current level.
+func (s *suite) runScenarios(t *testing.T, all []namedScenario) {
+	for _, sc := range all {
+		if sc.level <= effort.Current() {
+			s.run(t, sc.name, sc.playAndCheckVerdict)
+		}
+	}
 }
 
 func TestOutages_KeepServing(t *testing.T) {
+	requireMode(t, "outages")
 	if *kubeContext == "" {
 		applyManifests(t, shippedManifests(t))
 	}
-	s := newSuite(t)
-	for _, sc := range scenarios {
-		s.run(t, sc.name, sc.playAndCheckVerdict)
-	}
+	newSuite(t).runScenarios(t, scenarios)
 }
 
 // A misspelled keyword, and its correction.

@@ -32,7 +32,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
-var healthyApps = flag.Int("healthy-apps", 0, "number of applications in the test for false reports of unreachable pods; see make healthy-apps")
+var healthyApps = flag.Int("healthy-apps", 1000, "number of applications in the test for false reports of unreachable pods")
 
 var servedRoutes = views.SchemeGroupVersion.WithResource("servedroutes")
 
@@ -211,9 +211,8 @@ func (s *scenario) checkNoExtraWrites(since time.Time) {
 
 // Of many applications with ordinary troubles, only the one with a wrong port may be reported as unreachable.
 func TestServedRoutes_ReportNoHealthyApplication(t *testing.T) {
-	if *healthyApps == 0 || *kubeContext != "" {
-		t.Skip("run make healthy-apps")
-	}
+	requireMode(t, "healthy-apps")
+	requireOwnCluster(t)
 
 	applyManifests(t, shippedManifests(t))
 	newSuite(t).run(t, "HealthyApplications", func(s *scenario) (repair func()) {

@@ -41,9 +41,8 @@ type releaseManifests struct {
 
 // Upgrades and rollbacks fail no request, open no protected site, and keep the routes of held objects.
 func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
-	if *upgradeFrom == "" || *kubeContext != "" {
-		t.Skip("run make test-upgrade FROM=directory")
-	}
+	requireMode(t, "upgrade")
+	requireOwnCluster(t)
 	current := splitRelease(t, shippedManifests(t), "")
 	previous := splitRelease(t, kubectl(t, "", "kustomize", filepath.Join(*upgradeFrom, "test/integration/outages/testdata/install")), previousPrograms)
 	applyManifests(t, previous.controlPlane+previous.proxies+previous.template)
@@ -103,32 +102,6 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.serve(s.newSite(bystander, "downgraded"))
 		s.currentCheckpoint()
 		s.expectPreviousReleaseFindsNoDamage()
-		return func() {}
-	})
-
-	// The agents of 0.1.0 do not report unreachable pods, so the views must not claim any until the proxies are upgraded.
-	suite.run(t, "ViewsOfPreviousAgents", func(s *scenario) (repair func()) {
-		shop, broken := s.newSite(bystander, "shop"), s.newSite(tenant, "broken")
-		s.serve(shop)
-		s.put(ingresses, broken.manifest())
-		s.useWorkloads(current.controlPlane)
-		s.awaitAPIServerRolledOut()
-		s.awaitLibraryServed(shop)
-
-		s.put(endpointSlices, broken.app.endpointSlice(broken.name, s.backendIP, closedPort))
-		stop := s.requestEverySecond(requestTimeout, broken)
-		time.Sleep(showLimit)
-		s.awaitStates("the view claims nothing", time.Second, "Served", broken.name)
-		stop()
-
-		s.useWorkloads(current.proxies)
-		stop = s.requestEverySecond(requestTimeout, broken)
-		s.awaitStates("the upgraded agents report the wrong port", showLimit, connectionFailed, broken.name)
-		stop()
-
-		s.useWorkloads(previous.controlPlane + previous.proxies)
-		s.awaitAPIServerRolledOut()
-		s.awaitLibraryServed(shop)
 		return func() {}
 	})
 
