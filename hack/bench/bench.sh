@@ -1,12 +1,10 @@
 #!/usr/bin/env bash
-# Runs the benchmarks in a temporary development cluster, which is always deleted afterwards.
+# Runs a benchmark in a temporary development cluster, which is always deleted afterwards. Further arguments go to test/bench.
 #
-#	hack/bench/bench.sh -only lists,memory   # arguments go to test/bench
-#	hack/bench/bench.sh demo                 # measures the views of 3,000 Ingresses
 #	hack/bench/bench.sh peers -window 30s    # compares Holdfast with Traefik
 #	hack/bench/bench.sh peers -kind=Ingress  # or HTTPRoute: measures one side of the comparison of these kinds
 #	hack/bench/bench.sh scale -fleets 3      # measures many proxies and many fleets
-#	hack/bench/bench.sh ordinary -rows cpu   # measures a busy fleet of ordinary applications
+#	hack/bench/bench.sh ordinary -rows etcd  # measures a busy fleet of ordinary applications
 #	hack/bench/bench.sh commands             # times kubectl and the plugin against such a fleet
 #	hack/bench/bench.sh platform             # measures 10,000 of them on four fleets
 #	hack/bench/bench.sh soak -soak 1h        # looks for leaks in such a fleet
@@ -15,11 +13,16 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
+if [[ ! ${1:-} =~ ^(peers|scale|ordinary|commands|platform|soak)$ ]]; then
+	echo "usage: $0 peers|scale|ordinary|commands|platform|soak [FLAG...]" >&2
+	exit 2
+fi
+
 # Traefik and the control plane would inherit these settings, which change their memory and CPU use.
 unset GOGC GOMEMLIMIT
 
 checkout=$PWD
-[[ ${1:-} != ordinary ]] || checkout=$(realpath "${FROM:-.}")
+[[ $1 != ordinary ]] || checkout=$(realpath "${FROM:-.}")
 readonly bin=${HOLDFAST_BIN:-$checkout/bin}
 readonly cluster=$bin/devcluster
 
@@ -33,7 +36,7 @@ for b in devcluster holdfast-apiserver; do
 done
 
 peer=
-if [[ ${1:-} == peers && $* != *-traefik=false* ]]; then
+if [[ $1 == peers && $* != *-traefik=false* ]]; then
 	command -v traefik >/dev/null || {
 		say "traefik is not on PATH; install it, for example from conda-forge" >&2
 		exit 1
@@ -80,28 +83,25 @@ start() {
 say "building the benchmarks"
 CGO_ENABLED=0 go build -ldflags=-w -o "$work/bench" ./test/bench
 say "starting a cluster"
-if [[ ${1:-} == demo ]]; then
-	set -- -only ingresses "${@:2}"
-	quietly hack/demo/demo.sh up
-elif [[ ${1:-} == ordinary ]]; then
+if [[ $1 == ordinary ]]; then
 	set -- -plugin "$bin/kubectl-retained" -only "$@"
 	# The overlay refers to the manifests by a relative path.
 	mkdir -p "$work/test/bench"
 	cp -r "$checkout/manifests" "$work"
 	cp -r test/bench/ordinary-manifests "$work/test/bench"
 	start "$bin" "$work/test/bench/ordinary-manifests"
-elif [[ ${1:-} == commands ]]; then
+elif [[ $1 == commands ]]; then
 	set -- -plugin "$bin/kubectl-retained" -kubectl "$bin/kubectl" -only "$@"
 	PATH=$bin:$PATH # diff -f runs haproxy
 	start "$bin" test/bench/commands-manifests
-elif [[ ${1:-} == platform ]]; then
+elif [[ $1 == platform ]]; then
 	set -- -plugin "$bin/kubectl-retained" -only "$@"
 	PATH=$bin:$PATH
 	quietly "$cluster" up --bin "$bin"
-elif [[ ${1:-} == soak ]]; then
+elif [[ $1 == soak ]]; then
 	set -- -plugin "$bin/kubectl-retained" -etcdctl "$bin/etcdctl" -environment "$(nproc) cores" -results "$PWD/_output/bench" -only "$@"
 	start "$bin" test/bench/ordinary-manifests
-elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
+else
 	# Report the version that the pods use.
 	PATH=$bin:$PATH
 	sha=without
@@ -113,9 +113,6 @@ elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
 	[[ $* != *-kind?HTTPRoute* ]] || manifests=test/bench/gateway-manifests
 	start "$bin" "$manifests"
 	"$cluster" kubectl kustomize "$manifests" >"$work/manifests.yaml"
-else
-	start "$bin" test/bench/manifests
-	"$cluster" kubectl apply --server-side -f internal/issuer/apiservice.yaml >/dev/null
 fi
 # Run inside the cluster's network namespace, so that no port forwarding distorts the results. Run
 # in the background, because bash delays traps until a foreground command exits.

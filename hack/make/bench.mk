@@ -1,10 +1,5 @@
 ##@ Measure
 
-.PHONY: bench
-bench: build-all ## Run the benchmarks and print one line per performance target.
-	@hack/bench/bench.sh
-	@hack/bench/bench.sh demo
-
 APPLICATIONS ?= 3000
 BENCHFLAGS ?=
 WINDOW ?= 1m
@@ -18,12 +13,10 @@ bench-commands: APPLICATIONS = 300,3000
 bench-commands: build-all ## Time kubectl get and the plugin's commands. [APPLICATIONS=300,3000] [RUN='^plain: history']
 	@hack/bench/bench.sh commands -applications $(APPLICATIONS) -commands '$(RUN)' -repeats 3 $(BENCHFLAGS)
 
+# Each benchmark runs even if an earlier one has missed a target.
 .PHONY: bench-scale
 bench-scale: deps build-all helm ## Measure 3,000 applications on one fleet, 10,000 on four, up to 50 proxies, and ten fleets.
-	@hack/bench/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)
-	@hack/bench/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS) -rows other-class
-	@hack/bench/bench.sh platform $(BENCHFLAGS)
-	@hack/bench/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
+	@status=0; for name in ordinary platform scale; do hack/bench/bench.sh $$name -window $(WINDOW) $(BENCHFLAGS) || status=1; done; exit $$status
 
 .PHONY: bench-requests
 bench-requests: build haproxy # Compare the cost of a request with a minimal HAProxy, nginx and Traefik. Needs h2load, nginx and traefik on PATH.

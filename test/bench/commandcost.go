@@ -33,7 +33,6 @@ type commandCost struct {
 	elapsed, cpu, serversCPU time.Duration
 	peakMiB                  float64
 	requests                 int
-	output                   []string
 }
 
 func (c commandCost) String() string {
@@ -80,12 +79,13 @@ func (r *commandsRun) costOf(ctx context.Context, program string, row commandRow
 	peak := make(chan float64, 1)
 	go func() { peak <- followPeakMiB(cmd.Process.Pid) }()
 	lines := bufio.NewReader(stdout)
+	var output []string
 	isScreenFull := false
 	for err == nil && !isScreenFull {
 		var line string
 		line, err = lines.ReadString('\n')
-		cost.output = append(cost.output, line)
-		isScreenFull = row.isPaged && len(cost.output) == screenLines
+		output = append(output, line)
+		isScreenFull = row.isPaged && len(output) == screenLines
 	}
 	if isScreenFull {
 		_ = cmd.Process.Kill() // it may have ended
@@ -94,7 +94,7 @@ func (r *commandsRun) costOf(ctx context.Context, program string, row commandRow
 	err = cmd.Wait()
 	cost.elapsed = time.Since(began)
 	if err != nil && !isScreenFull && !slices.Contains(row.exitCodes, cmd.ProcessState.ExitCode()) {
-		return cost, fmt.Errorf("%s: %w: %.1000s%.1000s", row.line, err, loggedInfo.ReplaceAllString(messages.String(), ""), strings.Join(cost.output, ""))
+		return cost, fmt.Errorf("%s: %w: %.1000s%.1000s", row.line, err, loggedInfo.ReplaceAllString(messages.String(), ""), strings.Join(output, ""))
 	}
 
 	after, err := findServers()

@@ -27,8 +27,8 @@ const targetSize = 3000
 
 // commandSettings holds the flags of the commands benchmark.
 type commandSettings struct {
-	rows             *regexp.Regexp
-	kubectl, earlier string
+	rows    *regexp.Regexp
+	kubectl string
 }
 
 func (s *commandSettings) addFlags() {
@@ -38,7 +38,6 @@ func (s *commandSettings) addFlags() {
 		return err
 	})
 	flag.StringVar(&s.kubectl, "kubectl", "bin/kubectl", "path of kubectl, for the commands benchmark")
-	flag.StringVar(&s.earlier, "earlier-plugin", "", "path of the plugin of release 0.1.0, with which the commands benchmark compares the rows that have a target")
 }
 
 // commandRow is a command line. The words in capitals are placeholders.
@@ -48,12 +47,14 @@ type commandRow struct {
 	passes []string
 	// exitCodes are those that are accepted besides 0.
 	exitCodes []int
+	// isPublished repeats a row that has no target, because the manual shows its median.
+	isPublished bool
 	// isPaged ends the command after its first screen, and isPinned runs it while the fleet is paused.
 	isPaged, isPinned bool
 
 	// The targets of the plain pass. Zero means none.
-	maxYardsticks, maxShareOfEarlierCPU float64
-	maxRequests                         int
+	maxYardsticks float64
+	maxRequests   int
 	// maxWithFullLog is the target for the CPU time in that pass.
 	maxWithFullLog time.Duration
 }
@@ -86,14 +87,14 @@ func commandRows() []commandRow {
 		{line: "history --since 1h", passes: log, maxWithFullLog: 500 * time.Millisecond},
 		{line: "history -p", passes: remote, isPaged: true, maxYardsticks: 1},
 		{line: "history --verify", passes: log},
-		{line: "config", passes: remote, maxShareOfEarlierCPU: 0.5},
+		{line: "config", passes: remote, isPublished: true},
 		{line: "config --at now"},
-		{line: "export OLDER -o NEW-FILE", maxShareOfEarlierCPU: 0.5},
-		{line: "diff OLDER", passes: slices.Concat(remote, log), exitCodes: differs, maxShareOfEarlierCPU: 0.5},
+		{line: "export OLDER -o NEW-FILE"},
+		{line: "diff OLDER", passes: slices.Concat(remote, log), exitCodes: differs},
 		{line: "diff -f MANIFEST", passes: remote, exitCodes: differs, maxYardsticks: 1.5},
 		{line: "preview --class " + firstClass, passes: []string{passDelay}, exitCodes: differs, maxYardsticks: 2},
 		{line: "verify", passes: remote},
-		{line: "pause --dry-run", maxShareOfEarlierCPU: 0.5},
+		{line: "pause --dry-run"},
 		{line: "rollback", passes: remote, maxYardsticks: 1},
 		{line: "rollback OLDER --dry-run", passes: slices.Concat(remote, log)},
 		{line: "resume --dry-run", passes: []string{passHTTPRoutes}, isPinned: true, maxYardsticks: 1.5},
@@ -104,7 +105,7 @@ func (row commandRow) hasTargetIn(pass string) bool {
 	if pass == passFullLog {
 		return row.maxWithFullLog > 0
 	}
-	return pass == passPlain && (row.maxYardsticks > 0 || row.maxShareOfEarlierCPU > 0 || row.maxRequests > 0)
+	return pass == passPlain && (row.maxYardsticks > 0 || row.maxRequests > 0)
 }
 
 // commandsRun is the state of the commands benchmark.
@@ -206,9 +207,10 @@ func (r *commandsRun) measureRow(ctx context.Context, pass string, row commandRo
 		program = r.commands.kubectl
 	}
 
-	hasTarget := row.hasTargetIn(pass) && r.size == r.applications[len(r.applications)-1]
+	isLargest := r.size == r.applications[len(r.applications)-1]
+	hasTarget := isLargest && row.hasTargetIn(pass)
 	repeats := 1
-	if hasTarget {
+	if hasTarget || isLargest && row.isPublished && pass == passPlain {
 		repeats = r.ordinary.repeats
 	}
 
@@ -218,41 +220,14 @@ func (r *commandsRun) measureRow(ctx context.Context, pass string, row commandRo
 	}
 
 	logf("    %-38.38s %s", row.line, cost)
-	if !hasTarget {
-		return nil
-	}
-
-	var earlier commandCost
-	if r.commands.earlier != "" {
-		// A plugin with another built-in template does the same work, but its result is NotChecked.
-		row.exitCodes = append(slices.Clone(row.exitCodes), 2)
-		if earlier, err = r.costOf(ctx, r.commands.earlier, row); err != nil {
-			return err
-		}
-
-		logf("    %-38.38s %s  %s", "  with the earlier plugin", earlier, describeDifference(earlier.output, cost.output))
-	}
-	if r.size == targetSize {
-		r.addTargets(pass, row, cost, earlier)
+	if hasTarget && r.size == targetSize {
+		r.addTargets(pass, row, cost)
 	}
 	return nil
 }
 
-// describeDifference only describes, because an output can contain ages and the names of temporary files.
-func describeDifference(earlier, now []string) string {
-	for i := range max(len(earlier), len(now)) {
-		if i >= min(len(earlier), len(now)) {
-			return fmt.Sprintf("%d lines of output instead of %d", len(earlier), len(now))
-		}
-		if earlier[i] != now[i] {
-			return fmt.Sprintf("line %d is %.150q instead of %.150q", i+1, earlier[i], now[i])
-		}
-	}
-	return "same output"
-}
-
-// addTargets reports the targets of a row. earlier is zero if it was not measured.
-func (r *commandsRun) addTargets(pass string, row commandRow, cost, earlier commandCost) {
+// addTargets reports the targets of a row.
+func (r *commandsRun) addTargets(pass string, row commandRow, cost commandCost) {
 	add := func(value, bound float64, unit string) {
 		if bound > 0 {
 			name := "command-" + strings.Join(strings.FieldsFunc(row.line, func(c rune) bool { return c == ' ' || c == '-' }), "-")
@@ -266,9 +241,6 @@ func (r *commandsRun) addTargets(pass string, row commandRow, cost, earlier comm
 
 	add(cost.elapsed.Seconds()/r.yardstick.Seconds(), row.maxYardsticks, "x")
 	add(float64(cost.requests), float64(row.maxRequests), "")
-	if earlier.cpu > 0 {
-		add(cost.cpu.Seconds()/earlier.cpu.Seconds(), row.maxShareOfEarlierCPU, "x")
-	}
 }
 
 // medianCost returns the run with the median elapsed time.

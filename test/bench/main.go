@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"slices"
@@ -16,14 +17,11 @@ import (
 
 // settings holds the command-line flags. The targets assume the default values.
 type settings struct {
-	only         string
-	checkpoints  int
-	certificates int
-	rounds       int
-	turns        int
-	profiles     string
-	etcdctl      string
-	soak         time.Duration
+	only     string
+	turns    int
+	profiles string
+	etcdctl  string
+	soak     time.Duration
 	// applications has the sizes of the peers benchmark, in ascending order.
 	applications         []int
 	baseline             int
@@ -42,18 +40,15 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, passthrough, peers, ordinary, commands, platform, soak, scale and docs)")
-	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
-	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
-	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
+	flag.StringVar(&s.only, "only", "", "the benchmark to run: "+strings.Join(slices.Sorted(maps.Keys(benchmarks)), ", "))
 	flag.IntVar(&s.turns, "turns", 5, "number of turns whose median the requests and passthrough benchmarks report")
-	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
-	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak and soak-views benchmarks")
+	flag.StringVar(&s.profiles, "profiles", "", "directory to which the peers benchmark writes pprof profiles of the API server")
+	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak")
 	flag.StringVar(&s.etcdctl, "etcdctl", "bin/etcdctl", "path of etcdctl, for the soak")
 	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage, recoverability and etcd writes under churn")
 	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurements of idling, and of isolated changes in the peers benchmark; use a multiple of driftPreventionInterval")
 	s.applications = []int{3000}
-	flag.Func("applications", "comma-separated numbers of applications in the peers, commands and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
+	flag.Func("applications", "comma-separated numbers of applications in the peers and commands benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
 	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of each fleet in the scale benchmark")
 	flag.IntVar(&s.routes, "routes", 3000, "number of routes that the peers benchmark adds one by one")
 	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median the peers and ordinary benchmarks report")
@@ -97,84 +92,45 @@ func sizesFlag(sizes *[]int, least int) func(string) error {
 	}
 }
 
-// benchmark is a named measurement.
+// benchmark is a measurement.
 type benchmark struct {
-	name string
-	// measure runs the benchmark. If local is true, it needs no cluster and c can be nil.
+	// measure runs the benchmark. If local is true, it needs no cluster and c is nil.
 	measure func(ctx context.Context, c *cluster, s settings, r *report) error
 	local   bool
-	// demo is true if the benchmark needs a full installation, such as the demo, or other
-	// programs. It then runs only if it is selected by name.
-	demo bool
 }
 
-// benchmarks returns all benchmarks in execution order. Those that need a fresh API server come
-// first, and later ones reuse the stored objects.
-func benchmarks() []benchmark {
-	return []benchmark{
-		{name: "verification", measure: measureVerification, local: true},
-		{name: "memory", measure: measureMemory},
-		{name: "lists", measure: measureLists},
-		{name: "restart", measure: measureRestart},
-		{name: "tamper", measure: measureTamper},
-		{name: "watchers", measure: measureWatchers},
-		{name: "soak-views", measure: measureViewSoak},
-		{name: "ingresses", measure: measureIngresses, demo: true},
-		{name: "requests", measure: measureRequestCost, local: true, demo: true},
-		{name: "passthrough", measure: measurePassthroughCost, local: true, demo: true},
-		{name: "peers", measure: measurePeers, demo: true},
-		{name: "ordinary", measure: measureOrdinary, demo: true},
-		{name: "commands", measure: measureCommands, demo: true},
-		{name: "platform", measure: measurePlatform, demo: true},
-		{name: "soak", measure: measureSoak, demo: true},
-		{name: "scale", measure: measureScale, demo: true},
-		{name: "docs", measure: generateDocs, local: true, demo: true},
-	}
+var benchmarks = map[string]benchmark{
+	"requests":    {measure: measureRequestCost, local: true},
+	"passthrough": {measure: measurePassthroughCost, local: true},
+	"peers":       {measure: measurePeers},
+	"ordinary":    {measure: measureOrdinary},
+	"commands":    {measure: measureCommands},
+	"platform":    {measure: measurePlatform},
+	"soak":        {measure: measureSoak},
+	"scale":       {measure: measureScale},
+	"docs":        {measure: generateDocs, local: true},
 }
 
-func names() []string {
-	var all []string
-	for _, b := range benchmarks() {
-		all = append(all, b.name)
-	}
-	return all
-}
-
-// run executes the selected benchmarks. It continues after a failure and returns all errors.
+// run executes the selected benchmark.
 func run(ctx context.Context, s settings, r *report) error {
-	var wanted []string
-	if s.only != "" {
-		wanted = strings.Split(s.only, ",")
-	}
-	for _, name := range wanted {
-		if !slices.Contains(names(), name) {
-			return fmt.Errorf("unknown benchmark %q: must be one of %s", name, strings.Join(names(), ", "))
-		}
+	b, found := benchmarks[s.only]
+	if !found {
+		return fmt.Errorf("-only is %q, but must be one of %q", s.only, slices.Sorted(maps.Keys(benchmarks)))
 	}
 	if s.profiles != "" {
 		if err := os.MkdirAll(s.profiles, 0o750); err != nil {
 			return err
 		}
 	}
+
 	var c *cluster
-	var errs []error
-	for _, b := range benchmarks() {
-		if byDefault := wanted == nil && !b.demo; !byDefault && !slices.Contains(wanted, b.name) {
-			continue
-		}
-		if !b.local && c == nil {
-			var err error
-			if c, err = connect(ctx, s, b.demo); err != nil {
-				return errors.Join(append(errs, err)...)
-			}
-		}
-		logf("running %s", b.name)
-		if err := b.measure(ctx, c, s, r); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", b.name, err))
-		}
-		if ctx.Err() != nil {
-			return errors.Join(append(errs, context.Cause(ctx))...)
+	if !b.local {
+		var err error
+		if c, err = connect(s); err != nil {
+			return err
 		}
 	}
-	return errors.Join(errs...)
+
+	logf("running %s", s.only)
+	return errors.Join(b.measure(ctx, c, s, r), context.Cause(ctx))
 }

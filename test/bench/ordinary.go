@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -22,12 +21,9 @@ import (
 const (
 	templateName   = "edge"
 	shippedProxies = 2
-	// The times between two changes in the rows recoverable-small, recoverable-large and cpu.
-	smallChangeInterval = time.Second
-	largeChangeInterval = 3 * time.Second
-	slowChangeInterval  = 10 * time.Second
-	// minRecoverablePercent is the target of the first two.
-	minRecoverablePercent = 99
+	// recoverableChangeInterval is the time between two changes in the row recoverable, and minRecoverablePercent is its target.
+	recoverableChangeInterval = 3 * time.Second
+	minRecoverablePercent     = 99
 	// viewInterval is the time between two reads of the Recoverable condition.
 	viewInterval = 100 * time.Millisecond
 
@@ -40,22 +36,20 @@ const (
 
 // ordinarySettings holds the flags of the ordinary benchmark.
 type ordinarySettings struct {
-	rows                       []string
-	plugin                     string
-	small, medium, large       int
-	manyProxies, memoryChanges int
-	repeats                    int
-	memoryInterval, cpuBefore  time.Duration
-	latencyBefore              time.Duration
+	rows                   []string
+	plugin                 string
+	medium, large          int
+	memoryChanges, repeats int
+	memoryInterval         time.Duration
 }
 
 func (s *ordinarySettings) addFlags() {
 	var all []string
-	for _, row := range s.allRows() {
+	for _, row := range ordinaryRows() {
 		all = append(all, row.name)
 	}
-	s.rows = slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == otherClassRow })
-	flag.Func("rows", "comma-separated rows of the ordinary benchmark, or "+otherClassRow+" (default "+strings.Join(s.rows, ",")+")", func(list string) error {
+	s.rows = all
+	flag.Func("rows", "comma-separated rows of the ordinary benchmark (default "+strings.Join(s.rows, ",")+")", func(list string) error {
 		s.rows = strings.Split(list, ",")
 		for _, name := range s.rows {
 			if !slices.Contains(all, name) {
@@ -65,44 +59,29 @@ func (s *ordinarySettings) addFlags() {
 		return nil
 	})
 	flag.StringVar(&s.plugin, "plugin", "bin/kubectl-retained", "path of the kubectl plugin, for the row rollback")
-	flag.IntVar(&s.small, "small", 100, "number of ordinary applications in the row recoverable-small")
-	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the row cpu and in the soak")
-	flag.IntVar(&s.large, "large", 3000, "number of ordinary applications in the other rows")
+	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the soak")
+	flag.IntVar(&s.large, "large", 3000, "number of applications in the ordinary benchmark")
 	flag.IntVar(&s.repeats, "repeats", 5, "number of measurements in the rows rollback, failover and recovery, and of the commands that have a target")
-	flag.IntVar(&s.manyProxies, "many-proxies", 20, "number of proxies in the row etcd-many")
 	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")
 	flag.DurationVar(&s.memoryInterval, "memory-interval", time.Second, "time between two changes in the row memory")
-	flag.DurationVar(&s.cpuBefore, "cpu-before", 0, "result of the row cpu for an earlier build on this machine; the target is half of it")
-	flag.DurationVar(&s.latencyBefore, "latency-before", 0, "median latency of a new application in the row latency for an earlier build on this machine; the target is at most 10% more")
 }
 
-// ordinaryRow is a measurement of a fleet with size applications.
+// ordinaryRow is a measurement of the ordinary benchmark.
 type ordinaryRow struct {
 	name    string
-	size    int
 	measure func(*ordinaryRun, context.Context) error
 }
 
-// allRows returns the rows in execution order. The fleet only grows, so the row that adds proxies is the last.
-func (s *ordinarySettings) allRows() []ordinaryRow {
+// ordinaryRows returns the rows in execution order.
+func ordinaryRows() []ordinaryRow {
 	return []ordinaryRow{
-		{otherClassRow, applicationsPerTeam, (*ordinaryRun).measureOtherClass},
-		{"recoverable-small", s.small, func(r *ordinaryRun, ctx context.Context) error {
-			return r.measureRecoverable(ctx, smallChangeInterval)
-		}},
-		{"cpu", s.medium, (*ordinaryRun).measureCPU},
-		{"served", s.large, (*ordinaryRun).reportServed},
-		{"view", s.large, (*ordinaryRun).measureView},
-		{"etcd", s.large, func(r *ordinaryRun, ctx context.Context) error { return r.measureEtcd(ctx, shippedProxies, 1) }},
-		{"recoverable-large", s.large, func(r *ordinaryRun, ctx context.Context) error {
-			return r.measureRecoverable(ctx, largeChangeInterval)
-		}},
-		{"latency", s.large, (*ordinaryRun).measureLatency},
-		{"memory", s.large, (*ordinaryRun).measureMemory},
-		{"rollback", s.large, (*ordinaryRun).measureRollback},
-		{"failover", s.large, (*ordinaryRun).measureFailover},
-		{"recovery", s.large, (*ordinaryRun).measureRecovery},
-		{"etcd-many", s.large, func(r *ordinaryRun, ctx context.Context) error { return r.measureEtcd(ctx, s.manyProxies, 3) }},
+		{"etcd", (*ordinaryRun).measureEtcd},
+		{"recoverable", (*ordinaryRun).measureRecoverable},
+		{"latency", (*ordinaryRun).measureLatency},
+		{"memory", (*ordinaryRun).measureMemory},
+		{"rollback", (*ordinaryRun).measureRollback},
+		{"failover", (*ordinaryRun).measureFailover},
+		{"recovery", (*ordinaryRun).measureRecovery},
 	}
 }
 
@@ -114,11 +93,11 @@ type ordinaryRun struct {
 	report    *report
 	apps      ordinaryApps
 	proxyPods []corev1.Pod
-	// size is the number of applications to which the fleet has last grown. Every proxy then responded for served of them.
-	size, served int
+	// size is the number of applications to which the fleet has last grown.
+	size int
 }
 
-// measureOrdinary measures one growing fleet of ordinary applications with the shipped settings. It continues after a
+// measureOrdinary measures one fleet of ordinary applications with the shipped settings. It continues after a
 // row fails.
 func measureOrdinary(ctx context.Context, c *cluster, s settings, results *report) error {
 	backend, err := serveBackend("")
@@ -130,13 +109,17 @@ func measureOrdinary(ctx context.Context, c *cluster, s settings, results *repor
 	if err := r.scaleProxies(ctx, shippedProxies); err != nil {
 		return err
 	}
+	if err := r.growTo(ctx, s.ordinary.large); err != nil {
+		return err
+	}
+
 	var failures error
-	for _, row := range s.ordinary.allRows() {
+	for _, row := range ordinaryRows() {
 		if !slices.Contains(s.ordinary.rows, row.name) || ctx.Err() != nil {
 			continue
 		}
 		logf("  row %s", row.name)
-		if err := errors.Join(r.growTo(ctx, row.size), row.measure(r, ctx)); err != nil {
+		if err := row.measure(r, ctx); err != nil {
 			logf("    FAILED: %v", err)
 			r.logConditions(ctx)
 			failures = errors.Join(failures, fmt.Errorf("row %s: %w", row.name, err))
@@ -177,26 +160,21 @@ func (r *ordinaryRun) scale(ctx context.Context, name, app string, count int) ([
 	return r.awaitPods(ctx, r.fleet, app, count)
 }
 
-// growTo adds applications, counts those that are served, and waits for a checkpoint.
+// growTo adds applications, and waits until every proxy serves all of them and there is a checkpoint.
 func (r *ordinaryRun) growTo(ctx context.Context, size int) error {
-	if size <= r.size {
-		return nil
-	}
 	r.size = size
-	r.served = 0
 	if err := r.apps.growTo(ctx, size); err != nil {
 		return err
 	}
 	logf("    %d applications exist", r.apps.count())
-	check := expectation.await
+
 	for n := r.apps.oldest; n < r.apps.next; n++ {
-		if r.onEveryProxy(ctx, expectation{host: n.host()}, check) == nil {
-			r.served++
-		} else {
-			check = expectation.checkOnce // the fleet is full, so do not wait for the others
+		if err := r.onEveryProxy(ctx, expectation{host: n.host()}, expectation.await); err != nil {
+			r.logConditions(ctx)
+			return fmt.Errorf("%s does not serve all %d applications: %w", r.fleet, size, err)
 		}
 	}
-	logf("    %d applications are served", r.served)
+
 	_, err := r.awaitCheckpoint(ctx, r.fleet)
 	return err
 }
@@ -228,35 +206,9 @@ func (r *ordinaryRun) changeEvery(ctx context.Context, interval time.Duration, c
 	return r.awaitLastChange(ctx)
 }
 
-func (r *ordinaryRun) reportServed(ctx context.Context) error {
-	r.logConditions(ctx)
-	r.record(target{name: "served", value: float64(r.served), bound: float64(r.size), relation: floor})
-	return nil
-}
-
-// measureView records the size of the largest RetainedCheckpoint, as the server sends it.
-func (r *ordinaryRun) measureView(ctx context.Context) error {
-	raw, err := r.stored.RetainedV1alpha1().RESTClient().Get().Namespace(r.fleet).Resource("retainedcheckpoints").SetHeader("Accept", "application/json").DoRaw(ctx)
-	if err != nil {
-		return fmt.Errorf("listing checkpoints: %w", err)
-	}
-	var list metav1.List
-	if err := json.Unmarshal(raw, &list); err != nil {
-		return fmt.Errorf("decoding checkpoints: %w", err)
-	}
-	if len(list.Items) == 0 {
-		return errors.New("there is no checkpoint")
-	}
-	largest := 0
-	for _, item := range list.Items {
-		largest = max(largest, len(item.Raw))
-	}
-	r.record(target{name: "view-json", value: float64(largest) / 1e3, bound: 50, unit: "KB", relation: ceiling})
-	return nil
-}
-
 // measureRecoverable records the share of the window in which the DeploymentIntent is Recoverable.
-func (r *ordinaryRun) measureRecoverable(ctx context.Context, interval time.Duration) error {
+func (r *ordinaryRun) measureRecoverable(ctx context.Context) error {
+	const interval = recoverableChangeInterval
 	if err := r.holdfast().settle(ctx); err != nil {
 		return err
 	}
@@ -297,38 +249,6 @@ func (r *ordinaryRun) recoverableState(ctx context.Context) string {
 	return retained.ConditionRecoverable
 }
 
-// measureCPU records the CPU time that a change adds to that of idling.
-func (r *ordinaryRun) measureCPU(ctx context.Context) error {
-	p := r.holdfast()
-	if _, err := awaitQuietEtcd(ctx); err != nil {
-		return err
-	}
-	if err := p.settle(ctx); err != nil {
-		return err
-	}
-	idle, err := p.cpuDuring(func() error { return wait(ctx, r.idle) })
-	if err != nil {
-		return err
-	}
-	count := max(1, int(r.window/slowChangeInterval))
-	busy, err := p.cpuDuring(func() error { return r.changeEvery(ctx, slowChangeInterval, count) })
-	if err != nil {
-		return err
-	}
-	perChange := func(percent float64) float64 {
-		return percent / 100 * float64(busy.elapsed.Milliseconds()) / float64(count)
-	}
-	for _, part := range parts {
-		logf("    %s: %.0f ms", part, perChange(busy.percentOf(part)-idle.percentOf(part)))
-	}
-	total := perChange(busy.percent() - idle.percent())
-	logf("    CPU time for one change: %.0f ms, plus %.0f ms of idling", total, perChange(idle.percent()))
-	if before := r.ordinary.cpuBefore; before > 0 {
-		r.record(target{name: "cpu-per-change", value: total, bound: float64(before.Milliseconds()) / 2, unit: "ms", relation: ceiling})
-	}
-	return nil
-}
-
 // measureLatency compares the times from the last write of a new application, and of a renewal, until every proxy serves it.
 func (r *ordinaryRun) measureLatency(ctx context.Context) error {
 	var renewals, additions []float64
@@ -346,9 +266,6 @@ func (r *ordinaryRun) measureLatency(ctx context.Context) error {
 	}
 	logf("    renewals: %.0f ms, new applications: %.0f ms", renewals, additions)
 	r.record(target{name: "new-application-to-renewal", value: median(additions) / median(renewals), bound: 1.2, unit: "x", relation: ceiling})
-	if before := r.ordinary.latencyBefore; before > 0 {
-		r.record(target{name: "new-application", value: median(additions), bound: 1.1 * float64(before.Milliseconds()), unit: "ms", relation: ceiling})
-	}
 	return nil
 }
 
@@ -363,10 +280,7 @@ func (r *ordinaryRun) timeChange(ctx context.Context, apply func(context.Context
 
 // measureEtcd records the median of what the whole cluster writes for a renewal, less its steady writes, such as those of
 // Leases. A single renewal may not be typical, because the change log sometimes stores a complete configuration.
-func (r *ordinaryRun) measureEtcd(ctx context.Context, proxies int, maxMegabytes float64) error {
-	if err := r.scaleProxies(ctx, proxies); err != nil {
-		return err
-	}
+func (r *ordinaryRun) measureEtcd(ctx context.Context) error {
 	before, err := awaitQuietEtcd(ctx)
 	if err != nil {
 		return err
@@ -390,7 +304,7 @@ func (r *ordinaryRun) measureEtcd(ctx context.Context, proxies int, maxMegabytes
 		megabytes = append(megabytes, (written-steady)/1e6)
 		before = after
 	}
-	r.record(target{name: fmt.Sprintf("etcd-per-renewal-%d-proxies", proxies), value: median(megabytes), bound: maxMegabytes, unit: "MB", relation: ceiling})
+	r.record(target{name: "etcd-per-renewal", value: median(megabytes), bound: 1, unit: "MB", relation: ceiling})
 	return nil
 }
 

@@ -294,7 +294,7 @@ func (t *trial) profileServer(ctx context.Context, name string) (await func()) {
 			if err := c.trustIssuer(ctx); err != nil {
 				return err
 			}
-			c.server, err = c.findServer(ctx, "", firstFleet)
+			c.server, err = c.findServer(ctx, "")
 			if err != nil {
 				return err
 			}

@@ -113,7 +113,7 @@ func (r *platformRun) install(ctx context.Context) error {
 		}
 		r.members = append(r.members, f)
 	}
-	return r.waitForNewServer(ctx, firstFleet, 0, time.Now())
+	return r.waitForNewServer(ctx, firstFleet, time.Now())
 }
 
 // grow fills one fleet after another.
@@ -122,10 +122,6 @@ func (r *platformRun) grow(ctx context.Context) error {
 		logf("  filling %s", f.fleet)
 		if err := f.growTo(ctx, r.platform.fleetSize); err != nil {
 			return err
-		}
-		if f.served != f.size {
-			f.logConditions(ctx)
-			return fmt.Errorf("%s serves %d of %d applications", f.fleet, f.served, f.size)
 		}
 	}
 	return nil
