@@ -10,7 +10,7 @@
 # HELM3 is the path of a Helm 3 binary. By default, micromamba downloads 3.14, the oldest supported version.
 # HAPROXY_IMAGE=haproxy:3.4 tests the official base image instead of a stand-in; see hack/release/images.sh.
 # UPGRADE_FROM is the commit or tag that the scenario PreviousRelease starts with. Without it, that scenario is skipped.
-# With --if-possible, it succeeds without testing if this machine cannot run nodes.
+# With --if-possible, it succeeds without testing if this machine cannot run nodes, except in CI.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -126,7 +126,7 @@ missing=$("$nodes" check && { command -v docker-registry >/dev/null || echo "the
 if [[ -n $missing ]]; then
 	message="hack/e2e/${nodes##*/} cannot create nodes here. It needs:"$'\n'"  ${missing//$'\n'/$'\n'  }"
 	[[ -n $optional ]] || die "$message"$'\n'"To use an existing cluster, set CONTEXT and REGISTRY."
-	echo "e2e: SKIPPED, because $message"
+	hack/test/skip.sh e2e "$message"
 	exit
 fi
 

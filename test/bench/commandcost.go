@@ -102,6 +102,9 @@ func (r *commandsRun) costOf(ctx context.Context, program string, row commandRow
 	cost.serversCPU = after.cpu() - before.cpu()
 	cost.peakMiB = <-peak
 	cost.requests = len(loggedResponse.FindAllStringIndex(messages.String(), -1))
+	if row.maxRequests > 0 && cost.requests == 0 {
+		err = errors.Join(err, fmt.Errorf("%s: its log shows no request", row.line))
+	}
 	return cost, errors.Join(err, ctx.Err())
 }
 

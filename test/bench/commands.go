@@ -40,6 +40,14 @@ func (s *commandSettings) addFlags() {
 	flag.StringVar(&s.kubectl, "kubectl", "bin/kubectl", "path of kubectl, for the commands benchmark")
 }
 
+// rowsOf returns the selected rows of a pass.
+func (s *commandSettings) rowsOf(pass string) []commandRow {
+	return slices.DeleteFunc(commandRows(), func(row commandRow) bool {
+		isInPass := pass == passPlain || slices.Contains(row.passes, pass)
+		return !isInPass || !s.rows.MatchString(pass+": "+row.line)
+	})
+}
+
 // commandRow is a command line. The words in capitals are placeholders.
 type commandRow struct {
 	// line starts with "get" for kubectl, and otherwise with a command of the plugin.
@@ -123,6 +131,11 @@ type commandsRun struct {
 // measureCommands times commands against one growing fleet of ordinary applications. Only the plain pass runs at every
 // size, because the log stays full and the HTTPRoutes replace the Ingresses.
 func measureCommands(ctx context.Context, c *cluster, s settings, results *report) error {
+	hasRows := func(pass string) bool { return len(s.commands.rowsOf(pass)) > 0 }
+	if !slices.ContainsFunc([]string{passPlain, passViewer, passDelay, passFullLog, passHTTPRoutes}, hasRows) {
+		return fmt.Errorf("-commands %q matches no row", s.commands.rows)
+	}
+
 	backend, err := serveBackend("")
 	if err != nil {
 		return err
@@ -155,10 +168,7 @@ func measureCommands(ctx context.Context, c *cluster, s settings, results *repor
 
 // runPass measures the selected rows of a pass, and continues after one fails. prepare may be nil. Its context ends with the pass.
 func (r *commandsRun) runPass(ctx context.Context, pass string, prepare func(context.Context) error) (failures error) {
-	rows := slices.DeleteFunc(commandRows(), func(row commandRow) bool {
-		isInPass := pass == passPlain || slices.Contains(row.passes, pass)
-		return !isInPass || !r.commands.rows.MatchString(pass+": "+row.line)
-	})
+	rows := r.commands.rowsOf(pass)
 	if len(rows) == 0 || ctx.Err() != nil {
 		return nil
 	}

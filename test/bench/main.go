@@ -111,7 +111,7 @@ var benchmarks = map[string]benchmark{
 	"docs":        {measure: generateDocs, local: true},
 }
 
-// run executes the selected benchmark.
+// run executes the selected benchmark. It returns an error if that fails, is interrupted or misses a target.
 func run(ctx context.Context, s settings, r *report) error {
 	b, found := benchmarks[s.only]
 	if !found {
@@ -132,5 +132,6 @@ func run(ctx context.Context, s settings, r *report) error {
 	}
 
 	logf("running %s", s.only)
-	return errors.Join(b.measure(ctx, c, s, r), context.Cause(ctx))
+	err := b.measure(ctx, c, s, r)
+	return errors.Join(err, context.Cause(ctx), r.check())
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -216,16 +217,18 @@ func (r *ordinaryRun) measureRecoverable(ctx context.Context) error {
 	changing.Go(func() error { return r.changeEvery(ctx, interval, max(1, int(r.window/interval))) })
 	spent := map[string]time.Duration{}
 	var total time.Duration
+	var failure error
 	for total < r.window && ctx.Err() == nil {
 		began := time.Now()
 		time.Sleep(viewInterval)
-		state := r.recoverableState(ctx)
+		state, err := r.recoverableState(ctx)
+		failure = cmp.Or(failure, err)
 		took := time.Since(began).Round(time.Millisecond)
 		spent[state] += took
 		total += took
 	}
 	logf("    time in each state: %v", spent)
-	if err := changing.Wait(); err != nil {
+	if err := errors.Join(failure, changing.Wait()); err != nil {
 		return err
 	}
 	percent := 100 * spent[retained.ConditionRecoverable].Seconds() / total.Seconds()
@@ -234,19 +237,19 @@ func (r *ordinaryRun) measureRecoverable(ctx context.Context) error {
 }
 
 // recoverableState returns "Recoverable", or why the view does not say so.
-func (r *ordinaryRun) recoverableState(ctx context.Context) string {
+func (r *ordinaryRun) recoverableState(ctx context.Context) (string, error) {
 	intent, err := r.stored.RetainedV1alpha1().DeploymentIntents(r.fleet).Get(ctx, templateName, metav1.GetOptions{})
 	if err != nil {
-		return "RequestFailed"
+		return "RequestFailed", fmt.Errorf("reading the DeploymentIntent: %w", err)
 	}
 	c := meta.FindStatusCondition(intent.Status.Conditions, retained.ConditionRecoverable)
 	if c == nil {
-		return "NoCondition"
+		return "NoCondition", nil
 	}
 	if c.Status != metav1.ConditionTrue {
-		return string(c.Status) + "/" + c.Reason
+		return string(c.Status) + "/" + c.Reason, nil
 	}
-	return retained.ConditionRecoverable
+	return retained.ConditionRecoverable, nil
 }
 
 // measureLatency compares the times from the last write of a new application, and of a renewal, until every proxy serves it.

@@ -94,6 +94,8 @@ func (r *ordinaryRun) measureMemory(ctx context.Context) error {
 		if c.lastCollection > 0 {
 			level := c.heaps[warmStage]*(1+levelGrowth) + heapSlackMiB
 			r.record(target{name: "heap-" + c.name(), value: c.heaps[memoryStages-1], bound: level, unit: "MiB", relation: ceiling})
+		} else if slices.Contains([]string{partController, partServer, partAgent}, c.part()) {
+			err = errors.Join(err, fmt.Errorf("the log of %s shows no garbage collection", c.name()))
 		}
 	}
 	return err

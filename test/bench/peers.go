@@ -134,16 +134,25 @@ func (t *trial) run(ctx context.Context, measure func(context.Context) error) er
 	t.address = net.JoinHostPort(ip, "8443")
 	err = measure(ctx)
 	stopSampling()
-	t.recordPeaks(<-peaks)
-	return errors.Join(err, stop())
+	return errors.Join(err, t.recordPeaks(<-peaks), stop())
 }
 
-func (t *trial) recordPeaks(peaks memoryPeaks) {
+func (t *trial) recordPeaks(peaks memoryPeaks) error {
+	if peaks.total == 0 {
+		return fmt.Errorf("found no process of %s", t.name)
+	}
+
 	if t.name == holdfast {
+		for _, part := range parts {
+			if peaks.byPart[part] == 0 {
+				return fmt.Errorf("found no process of the %s", part)
+			}
+		}
 		t.record(proxyMemory, peaks.proxyPod)
 	}
 	t.record(totalMemory, peaks.total)
 	t.recordParts(partMemory, func(part string) float64 { return peaks.byPart[part] })
+	return nil
 }
 
 // cpuUsage is the CPU time that a product used during the elapsed time.
@@ -171,12 +180,19 @@ func (p product) cpuDuring(work func() error) (cpuUsage, error) {
 		return cpuUsage{}, err
 	}
 	after, err := findProcesses(p.processes...)
+	if err != nil {
+		return cpuUsage{}, err
+	}
+	if len(after) == 0 {
+		return cpuUsage{}, fmt.Errorf("found no process of %s", p.name)
+	}
+
 	used := cpuUsage{total: after.cpu() - before.cpu(), elapsed: time.Since(began), byPart: map[string]time.Duration{}}
 	earlier := before.byPart()
 	for part, members := range after.byPart() {
 		used.byPart[part] = members.cpu() - earlier[part].cpu()
 	}
-	return used, err
+	return used, nil
 }
 
 // settle waits until the product has finished the work for earlier changes.
@@ -408,6 +424,9 @@ func (t *trial) measureLatency(ctx context.Context, q quantity, apply change) er
 	if q == hostLatency && t.name == holdfast {
 		if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
 			return err
+		}
+		if workers[0] {
+			return errors.New("found no HAProxy worker")
 		}
 		reloads := float64(len(workers) - 1)
 		t.record(hostReloads, reloads)

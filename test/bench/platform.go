@@ -272,7 +272,7 @@ func (r *platformRun) pickPermanentApp() (ordinaryApp, *platformFleet) {
 }
 
 // client returns a function that sends requests until its context is done, each on a new connection and without a retry.
-// It returns an error if any of them failed.
+// It returns an error if any of them failed, or if it sent none.
 func (r *platformRun) client(name string, pick func() (ordinaryApp, *platformFleet)) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var sent, failed int
@@ -284,6 +284,9 @@ func (r *platformRun) client(name string, pick func() (ordinaryApp, *platformFle
 				failed++
 				logf("    requesting %s from %s: %v", want.host, f.fleet, err)
 			}
+		}
+		if sent == 0 {
+			return fmt.Errorf("%s: no request was sent", name)
 		}
 		return r.require(target{name: fmt.Sprintf("%s-of-%d", name, sent), value: float64(failed), relation: equal})
 	}

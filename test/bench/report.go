@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -68,6 +69,17 @@ func (t target) String() string {
 // formatValue rounds to two decimal places and omits trailing zeros.
 func formatValue(v float64) string {
 	return strconv.FormatFloat(math.Round(v*100)/100, 'f', -1, 64)
+}
+
+// check returns an error that names each missed target.
+func (r *report) check() error {
+	var missed []error
+	for _, t := range r.targets {
+		if !t.met() {
+			missed = append(missed, errors.New(t.String()))
+		}
+	}
+	return errors.Join(missed...)
 }
 
 func (r *report) print(w io.Writer) {

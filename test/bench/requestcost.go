@@ -164,7 +164,11 @@ func (r requestRow) measure(ctx context.Context, turns int) error {
 	}
 	for i, p := range r.proxies {
 		logf("  %s: %s: %.1f", r.quantity.Title, p.name, figures[i])
-		r.table.set(r.quantity, p.name, median(figures[i]))
+		figure := median(figures[i])
+		if figure <= 0 {
+			return fmt.Errorf("%q was not measured for %s: the result is %v", r.quantity.Title, p.name, figure)
+		}
+		r.table.set(r.quantity, p.name, figure)
 	}
 	return nil
 }

@@ -164,6 +164,10 @@ func (r *scaleRun) measure(ctx context.Context, title string, changing []*scaled
 	if err := errors.Join(rendersErr, controllersErr, serversErr); err != nil {
 		return err
 	}
+	if len(controllers) == 0 || len(servers) == 0 {
+		return errors.New("found no process of a controller, or none of the API server")
+	}
+
 	running := 0
 	for _, f := range r.all {
 		running += len(f.controllers)

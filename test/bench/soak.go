@@ -79,7 +79,7 @@ func measureSoak(ctx context.Context, c *cluster, s settings, _ *report) error {
 	logf("  soaking for %s; the samples are in %s", s.soak, filepath.Join(s.results, journalFile))
 	background.Go(func() { r.sendRequests(ctx) })
 	background.Go(func() { sampler.run(ctx) })
-	background.Go(func() { r.journal.writeStep(context.WithoutCancel(ctx), "Epoch floor check", r.monitorEpochs(ctx)) })
+	background.Go(func() { r.journal.writeStep(context.WithoutCancel(ctx), epochStep, r.monitorEpochs(ctx)) })
 	r.changeAndDisturb(ctx)
 	r.journal.writeStep(ctx, finalStep, r.checkFinalState(ctx))
 	stop()
@@ -124,8 +124,8 @@ func (r *soakRun) changeAndDisturb(ctx context.Context) {
 			pending = pending[1:]
 		}
 		next := time.Now().Add(soakChangeInterval)
-		r.journal.writeStep(ctx, "Route or certificate change", r.changeApplication(ctx))
-		r.journal.writeStep(ctx, "Endpoint change", r.changeEndpoint(ctx))
+		r.journal.writeStep(ctx, applicationStep, r.changeApplication(ctx))
+		r.journal.writeStep(ctx, endpointStep, r.changeEndpoint(ctx))
 		if wait(ctx, time.Until(next)) != nil {
 			return
 		}
@@ -229,7 +229,7 @@ func (r *soakRun) sendRequests(ctx context.Context) {
 		if sent%soakRequestBatch == 0 {
 			proxies = r.readyProxies()
 		}
-		r.journal.writeStep(ctx, "Request", r.sendRequest(ctx, proxies))
+		r.journal.writeStep(ctx, requestStep, r.sendRequest(ctx, proxies))
 	}
 }
 

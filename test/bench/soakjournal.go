@@ -13,6 +13,12 @@ import (
 
 const (
 	journalFile = "soak.jsonl"
+
+	// The steps that every run must have.
+	requestStep     = "Request"
+	applicationStep = "Route or certificate change"
+	endpointStep    = "Endpoint change"
+	epochStep       = "Epoch floor check"
 	// finalStep is the last step of a complete run.
 	finalStep = "Final check"
 )

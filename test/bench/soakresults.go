@@ -148,6 +148,16 @@ func (r *soakResults) check() error {
 	if r.steps[finalStep] == 0 {
 		errs = append(errs, errors.New("the run did not finish"))
 	}
+	for _, step := range []string{requestStep, applicationStep, endpointStep, epochStep} {
+		if r.steps[step] == 0 {
+			errs = append(errs, fmt.Errorf("%s: the step never ran", step))
+		}
+	}
+	for _, g := range append([]gauge{limitGauge}, levelGauges...) {
+		if len(r.seriesOf(g)) == 0 {
+			errs = append(errs, fmt.Errorf("%s: there is no sample", g.title))
+		}
+	}
 	for step, count := range r.failures {
 		errs = append(errs, fmt.Errorf("%s: %d of %d failed", step, count, r.steps[step]))
 	}
@@ -176,6 +186,8 @@ func (r *soakResults) print(w io.Writer) {
 		outcome = "did not finish"
 	} else if r.check() != nil {
 		outcome = "failed"
+	} else if r.minutes < minJudgedRun.Minutes() {
+		outcome = "passed, but was too short to rule out a leak"
 	}
 	fmt.Fprintf(w, "Measured for %.0f minutes with %s. The run %s.\n", r.minutes, r.conditions, outcome)
 

@@ -10,6 +10,13 @@ func TestSoakResults_Check(t *testing.T) {
 			}
 		}
 	}
+	renameStep := func(step string) func(*journalEntry) {
+		return func(e *journalEntry) {
+			if e.Step == step {
+				e.Step = "Other"
+			}
+		}
+	}
 	tests := []struct {
 		name string
 		edit func(*journalEntry)
@@ -26,7 +33,20 @@ func TestSoakResults_Check(t *testing.T) {
 		})},
 		{name: "memory above the limit", edit: func(e *journalEntry) { e.Value = 101 }},
 		{name: "failed step", edit: func(e *journalEntry) { e.Error = "timed out" }},
-		{name: "interrupted", edit: func(e *journalEntry) { e.Step = "" }},
+		{name: "interrupted", edit: renameStep(finalStep)},
+		{name: "no request", edit: renameStep(requestStep)},
+		{name: "short run", edit: func(e *journalEntry) { e.Seconds /= 30 }, pass: true},
+		{name: "short run without samples of the heap", edit: func(e *journalEntry) {
+			e.Seconds /= 30
+			if e.Gauge == heapGauge.title {
+				e.Gauge = "other"
+			}
+		}},
+		{name: "no sample of the peak memory", edit: func(e *journalEntry) {
+			if e.Gauge == limitGauge.title {
+				e.Gauge = "other"
+			}
+		}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -43,7 +63,9 @@ func TestSoakResults_Check(t *testing.T) {
 					}
 				}
 			}
-			add(journalEntry{Seconds: 3600, Step: finalStep})
+			for _, step := range []string{requestStep, applicationStep, endpointStep, epochStep, finalStep} {
+				add(journalEntry{Seconds: 3600, Step: step})
+			}
 			if err := results.check(); (err == nil) != tc.pass {
 				t.Errorf("check() = %v, want success: %t", err, tc.pass)
 			}

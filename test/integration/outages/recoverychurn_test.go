@@ -73,7 +73,7 @@ func TestRecovery_WorksUnderChurn(t *testing.T) {
 			}
 		})
 	}
-	// A new route needs a new checkpoint, so no minimum percentage is required while routes change.
+	// A new route needs a new checkpoint, so the fleet need not be recoverable all the time while routes change.
 	run("RecoverableWithNewRoutes", func(s *scenario) {
 		app := s.newApplication(s.t, tenant, "app")
 		routes := 0
@@ -86,7 +86,9 @@ func TestRecovery_WorksUnderChurn(t *testing.T) {
 			}, newRouteInterval)
 		})
 		defer stop()
-		s.sampleRecoverable(defaultChurnRate)
+		if s.sampleRecoverable(defaultChurnRate) == 0 {
+			s.t.Error("the fleet was never recoverable")
+		}
 	})
 }
 
