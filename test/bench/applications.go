@@ -19,6 +19,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -208,7 +210,7 @@ func (e expectation) newTransport() *http.Transport {
 }
 
 func (e expectation) check(ctx context.Context, transport *http.Transport, address string) error {
-	body, err := get(ctx, transport, "https://"+address, e.hostName())
+	body, err := owncluster.GetOK(ctx, transport.RoundTrip, "https://"+address, e.hostName())
 	if err == nil && e.endpoint != "" && body != e.endpoint {
 		return fmt.Errorf("endpoint %s responded, want %s", body, e.endpoint)
 	}
@@ -245,23 +247,4 @@ func (e expectation) await(ctx context.Context, address string) error {
 			return fmt.Errorf("waiting for %s at %s: %w", e.hostName(), address, err)
 		}
 	}
-}
-
-// get sends one request and returns the body. Any status other than 200 is an error.
-func get(ctx context.Context, transport http.RoundTripper, url, host string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
-	if err != nil {
-		return "", err
-	}
-	request.Host = host
-	response, err := transport.RoundTrip(request)
-	if err != nil {
-		return "", err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("the response is %s", response.Status)
-	}
-	return string(body), err
 }

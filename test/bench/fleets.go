@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -45,7 +44,7 @@ func (f fleetPods) proxyIP() string {
 func (c *cluster) scaleFleet(ctx context.Context, namespace string, proxies int) (pods fleetPods, err error) {
 	controllers := min(proxies, 1)
 	for name, replicas := range map[string]int{"holdfast-controller": controllers, "holdfast-recovery": controllers, "proxy": proxies} {
-		if err := c.setReplicas(ctx, namespace, name, replicas); err != nil {
+		if err := owncluster.Scale(ctx, c.core.AppsV1(), namespace, name, replicas); err != nil {
 			return pods, err
 		}
 	}
@@ -60,25 +59,17 @@ func (c *cluster) scaleFleet(ctx context.Context, namespace string, proxies int)
 	return pods, err
 }
 
-func (c *cluster) setReplicas(ctx context.Context, namespace, name string, replicas int) error {
-	scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(replicas)}}
-	if _, err := c.core.AppsV1().Deployments(namespace).UpdateScale(ctx, name, scale, metav1.UpdateOptions{}); err != nil {
-		return fmt.Errorf("scaling %s: %w", name, err)
-	}
-	return nil
-}
-
 // awaitPods waits until exactly count pods have the app.kubernetes.io/name label and are Ready. It gives up as soon
 // as any container in the namespace keeps crashing.
 func (c *cluster) awaitPods(ctx context.Context, namespace, app string, count int) (pods []corev1.Pod, err error) {
 	var crash error
 	err = owncluster.Poll(ctx, "waiting for "+namespace+"/"+app, peerTimeout, func(ctx context.Context) error {
-		list, err := c.core.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
+		all, err := owncluster.ListPods(ctx, c.core.CoreV1(), namespace, "")
 		if err != nil {
 			return err
 		}
-		crash = c.findCrash(ctx, list.Items)
-		pods = slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.Labels["app.kubernetes.io/name"] != app })
+		crash = c.findCrash(ctx, all)
+		pods = slices.DeleteFunc(all, func(p corev1.Pod) bool { return p.Labels["app.kubernetes.io/name"] != app })
 		if crash != nil {
 			return nil
 		}
@@ -99,11 +90,8 @@ func (c *cluster) findCrash(ctx context.Context, pods []corev1.Pod) error {
 			if s.Ready || s.RestartCount < crashLimit || last == nil {
 				continue
 			}
-			options := &corev1.PodLogOptions{Container: s.Name, Previous: true, TailLines: ptr.To[int64](10)}
-			output, err := c.core.CoreV1().Pods(pod.Namespace).GetLogs(pod.Name, options).DoRaw(ctx)
-			if err != nil {
-				output = nil // a container that never started has no log
-			}
+			options := corev1.PodLogOptions{Container: s.Name, Previous: true, TailLines: ptr.To[int64](10)}
+			output, _ := owncluster.Log(ctx, c.core.CoreV1(), pod, options) // a container that never started has no log
 			return fmt.Errorf("container %s of pod %s keeps exiting with code %d: %s\n%s", s.Name, pod.Name, last.ExitCode, last.Message, output)
 		}
 	}

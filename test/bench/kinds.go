@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 var (
@@ -122,7 +123,7 @@ func (k *kindTrial) readStatusWrites(ctx context.Context) float64 {
 		return 0
 	}
 
-	total, err := sumMetric(strings.Join(series, ""), "apiserver_request_total")
+	total, err := owncluster.SumMetric(strings.Join(series, ""), "apiserver_request_total")
 	k.note(err)
 	return total
 }

@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	retained "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -155,7 +155,7 @@ func (r *ordinaryRun) scaleProxies(ctx context.Context, count int) (err error) {
 
 // scale sets the replicas of a Deployment, and waits until exactly that many pods of the app are Ready.
 func (r *ordinaryRun) scale(ctx context.Context, name, app string, count int) ([]corev1.Pod, error) {
-	if err := r.setReplicas(ctx, r.fleet, name, count); err != nil {
+	if err := owncluster.Scale(ctx, r.core.AppsV1(), r.fleet, name, count); err != nil {
 		return nil, err
 	}
 	return r.awaitPods(ctx, r.fleet, app, count)
@@ -242,10 +242,7 @@ func (r *ordinaryRun) recoverableState(ctx context.Context) (string, error) {
 	if err != nil {
 		return "RequestFailed", fmt.Errorf("reading the DeploymentIntent: %w", err)
 	}
-	c := meta.FindStatusCondition(intent.Status.Conditions, retained.ConditionRecoverable)
-	if c == nil {
-		return "NoCondition", nil
-	}
+	c := owncluster.Condition(intent.Status.Conditions, retained.ConditionRecoverable)
 	if c.Status != metav1.ConditionTrue {
 		return string(c.Status) + "/" + c.Reason, nil
 	}

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -56,7 +54,7 @@ func (r *ordinaryRun) crashLeader(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := r.sendKill(ctx, podOfIdentity(former)+"/controller"); err != nil {
+	if err := r.sendKill(ctx, former.Pod()+"/controller"); err != nil {
 		return 0, err
 	}
 	crashed := time.Now()
@@ -72,24 +70,18 @@ func (r *ordinaryRun) crashLeader(ctx context.Context) (time.Duration, error) {
 }
 
 // awaitLeaderOtherThan waits until a controller with another identity holds the Lease, and returns that identity.
-func (r *ordinaryRun) awaitLeaderOtherThan(ctx context.Context, former string) (holder string, err error) {
+func (r *ordinaryRun) awaitLeaderOtherThan(ctx context.Context, former owncluster.Holder) (holder owncluster.Holder, err error) {
 	err = owncluster.Poll(ctx, "waiting for a leader", peerTimeout, func(ctx context.Context) error {
-		lease, err := r.core.CoordinationV1().Leases(r.fleet).Get(ctx, leaderLease, metav1.GetOptions{})
+		holder, err = owncluster.LeaseHolder(ctx, r.core.CoordinationV1(), r.fleet, leaderLease)
 		if err != nil {
 			return err
 		}
-		holder = ptr.Deref(lease.Spec.HolderIdentity, "")
-		if holder == former || !strings.HasPrefix(holder, controllerApp) {
+		if holder == former || !strings.HasPrefix(holder.Pod(), controllerApp) {
 			return fmt.Errorf("the Lease is held by %q", holder)
 		}
 		return nil
 	})
 	return holder, err
-}
-
-func podOfIdentity(identity string) string {
-	pod, _, _ := strings.Cut(identity, "_")
-	return pod
 }
 
 // measureRecovery records how long a new proxy takes while all controllers crash, and how long new controllers take.
@@ -158,15 +150,14 @@ func (r *ordinaryRun) addProxy(ctx context.Context) (err error) {
 
 // scaleDuringCrashes is like scale, but does not give up if a container keeps crashing.
 func (r *ordinaryRun) scaleDuringCrashes(ctx context.Context, name, app string, count int) (pods []corev1.Pod, err error) {
-	if err := r.setReplicas(ctx, r.fleet, name, count); err != nil {
+	if err := owncluster.Scale(ctx, r.core.AppsV1(), r.fleet, name, count); err != nil {
 		return nil, err
 	}
 	err = owncluster.Poll(ctx, "scaling "+name, peerTimeout, func(ctx context.Context) error {
-		list, err := r.core.CoreV1().Pods(r.fleet).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + app})
+		pods, err = owncluster.ListPods(ctx, r.core.CoreV1(), r.fleet, "app.kubernetes.io/name="+app)
 		if err != nil {
 			return err
 		}
-		pods = list.Items
 		return owncluster.CheckReady(pods, count)
 	})
 	return pods, err
@@ -203,7 +194,7 @@ func (r *ordinaryRun) startControllers(ctx context.Context, count int) (time.Dur
 		return 0, err
 	}
 	started := time.Now()
-	if err := r.setReplicas(ctx, r.fleet, controllerApp, count); err != nil {
+	if err := owncluster.Scale(ctx, r.core.AppsV1(), r.fleet, controllerApp, count); err != nil {
 		return 0, err
 	}
 	if err := r.onEveryProxy(ctx, r.apps.last, expectation.await); err != nil {

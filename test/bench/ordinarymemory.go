@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/procfs"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -60,12 +62,7 @@ func (c *containerMemory) part() string {
 }
 
 func (c *containerMemory) restarts() int32 {
-	for _, status := range c.pod.Status.ContainerStatuses {
-		if status.Name == c.spec.Name {
-			return status.RestartCount
-		}
-	}
-	return 0
+	return owncluster.ContainerStatus(c.pod, c.spec.Name).RestartCount
 }
 
 // measureMemory records the peak resident memory and the growth of the live heap of each container.
@@ -112,9 +109,7 @@ func (c *cluster) listContainers(ctx context.Context) (containers []*containerMe
 		for j := range pod.Spec.Containers {
 			containers = append(containers, &containerMemory{pod: pod, spec: &pod.Spec.Containers[j]})
 		}
-		for _, status := range pod.Status.ContainerStatuses {
-			restarts += status.RestartCount
-		}
+		restarts += owncluster.Restarts(pod)
 	}
 	return containers, restarts, nil
 }
@@ -138,11 +133,11 @@ func (r *ordinaryRun) runMemoryStages(ctx context.Context, containers []*contain
 // readHeap sets a stage's live heap to the median of the collections that are new in the log. If there are none, the
 // last collection counts.
 func (r *ordinaryRun) readHeap(ctx context.Context, c *containerMemory, stage int) error {
-	log, err := r.core.CoreV1().Pods(c.pod.Namespace).GetLogs(c.pod.Name, &corev1.PodLogOptions{Container: c.spec.Name}).DoRaw(ctx)
+	log, err := owncluster.Log(ctx, r.core.CoreV1(), c.pod, corev1.PodLogOptions{Container: c.spec.Name})
 	if err != nil {
-		return fmt.Errorf("reading the log of %s: %w", c.name(), err)
+		return err
 	}
-	c.parseHeap(stage, string(log))
+	c.parseHeap(stage, log)
 	return nil
 }
 

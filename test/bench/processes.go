@@ -11,12 +11,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // clockTick is the unit of the CPU times in /proc.
@@ -274,30 +275,11 @@ func etcdMetric(ctx context.Context, name string) (float64, error) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots}}
-	metrics, err := get(ctx, transport, etcdURL+"/metrics", "")
+	metrics, err := owncluster.GetOK(ctx, transport.RoundTrip, etcdURL+"/metrics", "")
 	if err != nil {
 		return 0, fmt.Errorf("reading the metrics of etcd: %w", err)
 	}
-	return sumMetric(metrics, name)
-}
-
-// sumMetric adds up all series of a metric in the Prometheus text format.
-func sumMetric(metrics, name string) (sum float64, err error) {
-	found := false
-	for line := range strings.Lines(metrics) {
-		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
-			value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
-			if err != nil {
-				return 0, fmt.Errorf("reading metric %s: %w", name, err)
-			}
-			sum += value
-			found = true
-		}
-	}
-	if !found {
-		return 0, fmt.Errorf("metric %s is missing", name)
-	}
-	return sum, nil
+	return owncluster.SumMetric(metrics, name)
 }
 
 func wait(ctx context.Context, delay time.Duration) error {

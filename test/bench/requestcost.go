@@ -241,7 +241,7 @@ func (p *localProxy) startAndWait(ctx context.Context) error {
 		return err
 	}
 	return owncluster.Poll(ctx, p.name, time.Minute, func(ctx context.Context) error {
-		_, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "8080")+smallPath, p.host(httpApplication))
+		_, err := owncluster.GetOK(ctx, p.transport.RoundTrip, "http://"+net.JoinHostPort(p.ip, "8080")+smallPath, p.host(httpApplication))
 		return err
 	})
 }
@@ -315,7 +315,7 @@ func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, er
 // counted returns the counter of the workload's application. The agent finds no routes in a
 // bootstrap configuration, so it deletes the series of the other application while that is idle.
 func (p *localProxy) counted(ctx context.Context, w workload) (int, error) {
-	text, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "9445")+"/metrics", "")
+	text, err := owncluster.GetOK(ctx, p.transport.RoundTrip, "http://"+net.JoinHostPort(p.ip, "9445")+"/metrics", "")
 	if err != nil {
 		return 0, err
 	}
@@ -327,6 +327,6 @@ func (p *localProxy) counted(ctx context.Context, w workload) (int, error) {
 	if len(series) == 0 {
 		return 0, nil
 	}
-	sum, err := sumMetric(strings.Join(series, "\n"), p.counter)
+	sum, err := owncluster.SumMetric(strings.Join(series, "\n"), p.counter)
 	return int(sum), err
 }

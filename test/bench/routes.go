@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"time"
@@ -11,6 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const routeTimeout = 10 * time.Second
@@ -31,19 +32,12 @@ func newRoute(host, service string) *networkingv1.Ingress {
 
 // servesHost reports whether a proxy responds with 200 for the host.
 func servesHost(ctx context.Context, proxy *corev1.Pod, host string, unserved []int) (bool, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+proxy.Status.PodIP+":8080/", http.NoBody)
-	if err != nil {
-		return false, fmt.Errorf("creating a request for %s: %w", host, err)
-	}
-	request.Host = host
-	response, err := http.DefaultClient.Do(request)
+	response, err := owncluster.Get(ctx, http.DefaultClient.Do, "http://"+proxy.Status.PodIP+":8080/", host)
 	if err != nil {
 		return false, fmt.Errorf("sending a request to proxy %s for %s: %w", proxy.Name, host, err)
 	}
-	_, _ = io.Copy(io.Discard, response.Body) // drain the body so that the connection is reused
-	_ = response.Body.Close()
-	if response.StatusCode != http.StatusOK && !slices.Contains(unserved, response.StatusCode) {
-		return false, fmt.Errorf("proxy %s returned %s for %s, want %v and then 200", proxy.Name, response.Status, host, unserved)
+	if response.Status != http.StatusOK && !slices.Contains(unserved, response.Status) {
+		return false, fmt.Errorf("proxy %s returned status %d for %s, want %v and then 200", proxy.Name, response.Status, host, unserved)
 	}
-	return response.StatusCode == http.StatusOK, nil
+	return response.Status == http.StatusOK, nil
 }

@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // scaledFleet is one fleet of the scale benchmark.
@@ -216,9 +218,10 @@ func (f *scaledFleet) changeAnyKind(ctx context.Context, i int) (err error) {
 
 // renders returns the number of renders since the fleet's controller started.
 func (f *scaledFleet) renders(ctx context.Context) (float64, error) {
-	metrics, err := get(ctx, &http.Transport{DisableKeepAlives: true}, "http://"+net.JoinHostPort(f.controllers[0].Status.PodIP, "8081")+"/metrics", "")
+	transport := &http.Transport{DisableKeepAlives: true}
+	metrics, err := owncluster.GetOK(ctx, transport.RoundTrip, "http://"+net.JoinHostPort(f.controllers[0].Status.PodIP, "8081")+"/metrics", "")
 	if err != nil {
 		return 0, fmt.Errorf("reading the controller's metrics: %w", err)
 	}
-	return sumMetric(metrics, "holdfast_controller_renders_total")
+	return owncluster.SumMetric(metrics, "holdfast_controller_renders_total")
 }

@@ -74,15 +74,15 @@ func (c *cluster) waitForNewServer(ctx context.Context, namespace string, starte
 }
 
 func (c *cluster) findServer(ctx context.Context, before string) (*server, error) {
-	pods, err := c.core.CoreV1().Pods(systemNamespace).List(ctx, metav1.ListOptions{LabelSelector: podSelector})
+	pods, err := owncluster.ListPods(ctx, c.core.CoreV1(), systemNamespace, podSelector)
 	if err != nil {
 		return nil, err
 	}
-	pods.Items = slices.DeleteFunc(pods.Items, func(p corev1.Pod) bool { return p.Status.PodIP == "" || p.Name == before })
-	if len(pods.Items) != 1 {
-		return nil, fmt.Errorf("found %d new API server pods with an IP address, want 1", len(pods.Items))
+	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.Status.PodIP == "" || p.Name == before })
+	if len(pods) != 1 {
+		return nil, fmt.Errorf("found %d new API server pods with an IP address, want 1", len(pods))
 	}
-	s := &server{pod: pods.Items[0].Name, base: fmt.Sprintf("https://%s:%d", pods.Items[0].Status.PodIP, serverPort)}
+	s := &server{pod: pods[0].Name, base: fmt.Sprintf("https://%s:%d", pods[0].Status.PodIP, serverPort)}
 	s.transport, err = rest.TransportFor(c.serverConfig())
 	return s, err
 }
@@ -97,7 +97,7 @@ func (c *cluster) serverConfig() *rest.Config {
 
 // profile saves a pprof profile of the API server in the directory that -profiles names.
 func (c *cluster) profile(ctx context.Context, query, name string) error {
-	profile, err := get(ctx, c.server.transport, c.server.base+"/debug/pprof/"+query, "")
+	profile, err := owncluster.GetOK(ctx, c.server.transport.RoundTrip, c.server.base+"/debug/pprof/"+query, "")
 	if err != nil {
 		return fmt.Errorf("reading a profile: %w", err)
 	}

@@ -13,7 +13,6 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -116,22 +115,14 @@ func (r *soakRun) killContainer(ctx context.Context, name string) error {
 
 func (r *soakRun) awaitLeader(ctx context.Context) (pod string, err error) {
 	err = owncluster.Poll(ctx, "waiting for a leader", soakStepTimeout, func(ctx context.Context) error {
-		pod, err = r.leaseHolder(ctx, firstFleet, leaderLease)
+		holder, err := owncluster.LeaseHolder(ctx, r.core.CoordinationV1(), firstFleet, leaderLease)
+		pod = holder.Pod()
 		if err == nil && !strings.HasPrefix(pod, "holdfast-controller") {
 			return fmt.Errorf("the Lease is held by %q", pod)
 		}
 		return err
 	})
 	return pod, err
-}
-
-// leaseHolder returns the name of the pod that holds a Lease, or "".
-func (r *soakRun) leaseHolder(ctx context.Context, namespace, name string) (string, error) {
-	lease, err := r.core.CoordinationV1().Leases(namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return "", err
-	}
-	return podOfIdentity(ptr.Deref(lease.Spec.HolderIdentity, "")), nil
 }
 
 func (r *soakRun) deleteLeases(ctx context.Context) error {

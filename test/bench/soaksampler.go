@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const soakSampleInterval = 20 * time.Second
@@ -171,16 +172,16 @@ func (s *soakSampler) sampleContainer(ctx context.Context, c *containerMemory) e
 	}
 
 	// 3. Read the metrics.
-	if goroutines, err := sumMetric(metrics, "go_goroutines"); err == nil {
+	if goroutines, err := owncluster.SumMetric(metrics, "go_goroutines"); err == nil {
 		write(goroutinesGauge, goroutines)
 	}
 
 	// 4. Read the last garbage collection from the log.
-	log, err := s.core.CoreV1().Pods(c.pod.Namespace).GetLogs(c.pod.Name, &corev1.PodLogOptions{Container: c.spec.Name, TailLines: ptr.To[int64](200)}).DoRaw(ctx)
+	log, err := owncluster.Log(ctx, s.core.CoreV1(), c.pod, corev1.PodLogOptions{Container: c.spec.Name, TailLines: ptr.To[int64](200)})
 	if err != nil {
-		return fmt.Errorf("reading the log: %w", err)
+		return err
 	}
-	if matches := collectionLine.FindAllStringSubmatch(string(log), -1); len(matches) > 0 {
+	if matches := collectionLine.FindAllStringSubmatch(log, -1); len(matches) > 0 {
 		heap, _ := strconv.ParseFloat(matches[len(matches)-1][2], 64) // the group has only digits
 		if subject == subjectStandby {
 			instance += ", " + leadershipHistory(metrics)
@@ -194,8 +195,8 @@ func (s *soakSampler) sampleContainer(ctx context.Context, c *containerMemory) e
 // remembers the served certificates, and its first render keeps the last validated output. Later terms must add nothing.
 func leadershipHistory(metrics string) string {
 	// A missing counter counts as zero.
-	renders, _ := sumMetric(metrics, "holdfast_controller_renders_total")
-	terms, _ := sumMetric(metrics, "holdfast_controller_terms_total")
+	renders, _ := owncluster.SumMetric(metrics, "holdfast_controller_renders_total")
+	terms, _ := owncluster.SumMetric(metrics, "holdfast_controller_terms_total")
 	switch {
 	case renders > 0:
 		return "has rendered"
@@ -216,11 +217,11 @@ func (s *soakSampler) scrape(ctx context.Context, c *containerMemory) (string, e
 	case partHAProxy, partAuth:
 		return "", nil
 	case partServer:
-		return get(ctx, s.serverTransport, "https://"+target(serverPort), "")
+		return owncluster.GetOK(ctx, s.serverTransport.RoundTrip, "https://"+target(serverPort), "")
 	case partAgent:
-		return get(ctx, plain, "http://"+target(9445), "")
+		return owncluster.GetOK(ctx, plain.RoundTrip, "http://"+target(9445), "")
 	default:
-		return get(ctx, plain, "http://"+target(8081), "")
+		return owncluster.GetOK(ctx, plain.RoundTrip, "http://"+target(8081), "")
 	}
 }
 
@@ -228,7 +229,7 @@ func (s *soakSampler) scrape(ctx context.Context, c *containerMemory) (string, e
 func (s *soakSampler) roleOf(ctx context.Context, c *containerMemory, metrics string) (subject string, epoch float64, err error) {
 	switch c.part() {
 	case partController:
-		epoch, err := sumMetric(metrics, "holdfast_controller_epoch")
+		epoch, err := owncluster.SumMetric(metrics, "holdfast_controller_epoch")
 		if epoch == 0 {
 			return subjectStandby, 0, err
 		}
@@ -236,7 +237,7 @@ func (s *soakSampler) roleOf(ctx context.Context, c *containerMemory, metrics st
 	case partIssuers:
 		return subjectIssuer, 0, nil
 	case partServer:
-		if active, err := s.leaseHolder(ctx, systemNamespace, deployment); active != c.pod.Name {
+		if active, err := owncluster.LeaseHolder(ctx, s.core.CoordinationV1(), systemNamespace, deployment); active.Pod() != c.pod.Name {
 			return subjectStandbyServer, 0, err
 		}
 	}

@@ -5,6 +5,8 @@
 // The cluster is deleted afterwards, even if the tests fail or are interrupted. No other cluster
 // is used unless Cluster.Reuse is set. The tests can access the host's files, but no network
 // outside the cluster.
+//
+// The package also has the helpers for pods, requests, metrics and conditions that all cluster tests and benchmarks share.
 package owncluster
 
 import (

@@ -7,12 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
@@ -80,25 +77,4 @@ func TempFile(t testing.TB, name string, content []byte) string {
 	path := filepath.Join(t.TempDir(), name)
 	Must(t, os.WriteFile(path, content, 0o600))
 	return path
-}
-
-// IsReady reports whether a pod is Ready and not terminating.
-func IsReady(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
-}
-
-// CheckReady returns an error unless there are exactly want pods, and IsReady holds for all of them. Unlike
-// "kubectl rollout status", it fails while an earlier pod is still terminating.
-func CheckReady(pods []corev1.Pod, want int) error {
-	if len(pods) != want {
-		return fmt.Errorf("found %d pods, want %d", len(pods), want)
-	}
-	for i := range pods {
-		if !IsReady(&pods[i]) {
-			return fmt.Errorf("pod %s is not Ready, or is terminating", pods[i].Name)
-		}
-	}
-	return nil
 }

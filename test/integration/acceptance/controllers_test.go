@@ -3,7 +3,6 @@
 package acceptance
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,16 +28,12 @@ const (
 
 // leader returns the controller pod that holds the leader-election Lease.
 func (s *scenario) leader(ctx context.Context) (*corev1.Pod, error) {
-	lease, err := s.core.CoordinationV1().Leases(s.namespace).Get(ctx, templateName+"-leader", metav1.GetOptions{})
+	holder, err := owncluster.LeaseHolder(ctx, s.core.CoordinationV1(), s.namespace, templateName+"-leader")
 	if err != nil {
 		return nil, err
 	}
-	holder := ""
-	if lease.Spec.HolderIdentity != nil {
-		holder, _, _ = strings.Cut(*lease.Spec.HolderIdentity, "_")
-	}
 	for _, pod := range s.pods.named(controllerName) {
-		if pod.Name == holder && pod.Status.PodIP != "" {
+		if pod.Name == holder.Pod() && pod.Status.PodIP != "" {
 			return pod, nil
 		}
 	}
@@ -90,7 +85,7 @@ func (s *scenario) wantSample(ctx context.Context, pod *corev1.Pod, line string)
 	}
 	name, _, _ := strings.Cut(line, " ")
 	name, _, _ = strings.Cut(name, "{")
-	return fmt.Errorf("controller %s reports %q, want %q", pod.Name, samples(text, name), line)
+	return fmt.Errorf("controller %s reports %q, want %q", pod.Name, owncluster.Samples(text, name), line)
 }
 
 // renderError returns the render error that /healthz reports, or "" if rendering succeeds.
@@ -174,20 +169,17 @@ func (s *scenario) awaitLog(pod *corev1.Pod, container, message string) time.Tim
 }
 
 func (s *scenario) findInLog(ctx context.Context, pod *corev1.Pod, container, message string) (time.Time, error) {
-	stream, err := s.core.CoreV1().Pods(s.namespace).GetLogs(pod.Name, &corev1.PodLogOptions{Container: container}).Stream(ctx)
+	log, err := owncluster.Log(ctx, s.core.CoreV1(), pod, corev1.PodLogOptions{Container: container})
 	if err != nil {
 		return time.Time{}, err
 	}
-	defer stream.Close()
-	lines := bufio.NewScanner(stream)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		header := klogHeader.FindStringSubmatch(lines.Text())
-		if header != nil && strings.Contains(lines.Text(), message) {
+	for line := range strings.Lines(log) {
+		header := klogHeader.FindStringSubmatch(line)
+		if header != nil && strings.Contains(line, message) {
 			return time.ParseInLocation("2006 0102 15:04:05.000000", fmt.Sprintf("%d %s", time.Now().Year(), header[1]), time.Local)
 		}
 	}
-	return time.Time{}, errors.Join(lines.Err(), errors.New("the message is not in the log yet"))
+	return time.Time{}, errors.New("the message is not in the log yet")
 }
 
 // dumpDiagnostics logs the Warning events and the container logs of a failed test.
@@ -201,8 +193,7 @@ func (s *scenario) dumpDiagnostics(ctx context.Context) {
 	tail := int64(40)
 	for _, pod := range append(s.pods.named(controllerName), s.pods.named(proxyName)...) {
 		for _, container := range pod.Spec.Containers {
-			text, err := s.core.CoreV1().Pods(s.namespace).
-				GetLogs(pod.Name, &corev1.PodLogOptions{Container: container.Name, TailLines: &tail}).DoRaw(ctx)
+			text, err := owncluster.Log(ctx, s.core.CoreV1(), pod, corev1.PodLogOptions{Container: container.Name, TailLines: &tail})
 			s.t.Logf("log of %s/%s (ready %t, error %v):\n%s", pod.Name, container.Name, owncluster.IsReady(pod), err, text)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // proxySnapshot is the state of a proxy pod that must not change unless an output is applied to
@@ -49,7 +49,7 @@ func (s *scenario) snapshots(pods []*corev1.Pod) map[string]proxySnapshot {
 		found[pod.Name] = proxySnapshot{
 			Applied: state.AppliedPlanID, Running: state.RunningPlanID,
 			WorkerStart: state.HAProxy.WorkerStartTimeUnixMicros, WorkerPID: state.HAProxy.WorkerPID,
-			Applies: samples(metrics, "holdfast_agent_apply_total", "holdfast_agent_apply_rejected_total", "holdfast_agent_reloads_total"),
+			Applies: owncluster.Samples(metrics, "holdfast_agent_apply_total", "holdfast_agent_apply_rejected_total", "holdfast_agent_reloads_total"),
 		}
 	}
 	return found
@@ -71,40 +71,14 @@ func withoutNoop(snapshots map[string]proxySnapshot) map[string]proxySnapshot {
 	return kept
 }
 
-// samples returns the lines of the named metrics.
-func samples(text string, names ...string) string {
-	var kept strings.Builder
-	for line := range strings.Lines(text) {
-		for _, name := range names {
-			if strings.HasPrefix(line, name+"{") || strings.HasPrefix(line, name+" ") {
-				kept.WriteString(line)
-			}
-		}
-	}
-	return kept.String()
-}
-
+// get requests a URL for host X. Unless the client has a timeout, it waits for five seconds.
 func get(ctx context.Context, httpClient *http.Client, url string) (string, error) {
 	if httpClient.Timeout == 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
-	if err != nil {
-		return "", err
-	}
-	request.Host = hostX
-	response, err := httpClient.Do(request)
-	if err != nil {
-		return "", err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, 4<<20))
-	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s returned %s: %s", url, response.Status, body)
-	}
-	return string(body), err
+	return owncluster.GetOK(ctx, httpClient.Do, url, hostX)
 }
 
 // wantServing returns an error unless the pod serves the given release for host X over TLS.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // slowPublishing sets a publish interval longer than the test, so in strict mode a receipt is only
@@ -94,7 +96,7 @@ func (s *scenario) awaitServedBy(leader *corev1.Pod) {
 	s.await("the leader has deployed to both proxies", func(ctx context.Context) error {
 		metrics, err := s.getFromController(ctx, leader, "/metrics")
 		if err == nil && !served.MatchString(metrics) {
-			err = fmt.Errorf("deployments are %q, want two", samples(metrics, "holdfast_controller_deployments_total"))
+			err = fmt.Errorf("deployments are %q, want two", owncluster.Samples(metrics, "holdfast_controller_deployments_total"))
 		}
 		return err
 	})

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // Both Leases are deleted ten times in one minute.
@@ -48,15 +49,15 @@ func TestLeaseDeletion_EpochsNeverRepeatOrDecrease(t *testing.T) {
 	check()
 	terms := map[string]string{}
 	for _, pod := range s.pods.active(controllerName) {
-		log, err := s.core.CoreV1().Pods(s.namespace).GetLogs(pod.Name, &corev1.PodLogOptions{}).DoRaw(t.Context())
+		log, err := owncluster.Log(t.Context(), s.core.CoreV1(), pod, corev1.PodLogOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, term := range startedTerm.FindAllSubmatch(log, -1) {
-			if epoch := string(term[1]); terms[epoch] != "" {
+		for _, term := range startedTerm.FindAllStringSubmatch(log, -1) {
+			if epoch := term[1]; terms[epoch] != "" {
 				t.Errorf("%s and %s both started a term with epoch %s", terms[epoch], pod.Name, epoch)
 			}
-			terms[string(term[1])] = pod.Name
+			terms[term[1]] = pod.Name
 		}
 	}
 	t.Logf("%d deletions caused %d terms", deletions, len(terms))

@@ -95,10 +95,8 @@ func (s *scenario) killDuringRecovery(leader, victim *corev1.Pod) (fourth *corev
 	recordTiming(s.t, "  new proxy Ready → restarted proxy serves", took)
 	s.await("the HAProxy container was restarted", func(context.Context) error {
 		for _, pod := range s.pods.active(proxyName) {
-			for _, container := range pod.Status.ContainerStatuses {
-				if pod.UID == victim.UID && container.Name == "haproxy" && container.RestartCount == 1 && owncluster.IsReady(pod) {
-					return nil
-				}
+			if pod.UID == victim.UID && owncluster.ContainerStatus(pod, "haproxy").RestartCount == 1 && owncluster.IsReady(pod) {
+				return nil
 			}
 		}
 		return fmt.Errorf("pod %s is not Ready, or its HAProxy container has not restarted", victim.Name)
@@ -150,7 +148,7 @@ func (s *scenario) checkEndpointChange(recovered []*corev1.Pod) {
 			s.t.Errorf("pod %s: worker is PID %d started at %d, want the unchanged PID %d started at %d", name, is.WorkerPID, is.WorkerStart, was.WorkerPID, was.WorkerStart)
 		}
 		reloads := "holdfast_agent_reloads_total"
-		if diff := cmp.Diff(samples(was.Applies, reloads), samples(is.Applies, reloads)); diff != "" {
+		if diff := cmp.Diff(owncluster.Samples(was.Applies, reloads), owncluster.Samples(is.Applies, reloads)); diff != "" {
 			s.t.Errorf("pod %s: reload counters (-before +after):\n%s", name, diff)
 		}
 	}

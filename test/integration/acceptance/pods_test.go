@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -120,13 +119,7 @@ func (w *podWatch) allReady(name string, want int) error {
 
 func (s *scenario) scale(deployment string, replicas int32) {
 	s.t.Helper()
-	scale := &autoscalingv1.Scale{
-		ObjectMeta: metav1.ObjectMeta{Name: deployment, Namespace: s.namespace},
-		Spec:       autoscalingv1.ScaleSpec{Replicas: replicas},
-	}
-	if _, err := s.core.AppsV1().Deployments(s.namespace).UpdateScale(s.t.Context(), deployment, scale, metav1.UpdateOptions{}); err != nil {
-		s.t.Fatal(err)
-	}
+	owncluster.Must(s.t, owncluster.Scale(s.t.Context(), s.core.AppsV1(), s.namespace, deployment, int(replicas)))
 }
 
 // stopAll scales a Deployment to zero and waits until its pods are gone.

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // TestRecovery_ReportsEveryRefusalReason provokes, one after another in a single outage, the
@@ -104,7 +105,9 @@ func (r *refusalScenario) provokeCheckUnfinished() {
 func (r *refusalScenario) chmodTmp(mode os.FileMode) {
 	r.t.Helper()
 	for _, pod := range r.pods.active(controllerName) {
-		if err := os.Chmod(fmt.Sprintf("/proc/%d/root/tmp", r.processes(pod, "holdfast-controller")[0]), mode); err != nil {
+		controller, err := owncluster.MainProcess(pod.Name, "holdfast-controller")
+		owncluster.Must(r.t, err)
+		if err := os.Chmod(controller.Path("/tmp"), mode); err != nil {
 			r.t.Fatal(err)
 		}
 	}

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // fillerFile adds a file whose size is set by the "filler" input. It consists of hashes, which
@@ -176,16 +176,7 @@ func (s *scenario) wantCondition(ctx context.Context, kind string, status metav1
 	if err != nil {
 		return err
 	}
-	found := meta.FindStatusCondition(template.Status.Conditions, kind)
-	if found == nil || found.Status != status || found.Reason != reason {
-		return fmt.Errorf("condition %s is %v, want %s with %s", kind, found, status, reason)
-	}
-	for _, piece := range substrings {
-		if !strings.Contains(found.Message, piece) {
-			return fmt.Errorf("condition %s has the message %q, want it to contain %q", kind, found.Message, piece)
-		}
-	}
-	return nil
+	return owncluster.CheckReason(template.Status.Conditions, kind, status, reason, substrings...)
 }
 
 // leaderRenderError returns the render error in the leader's /healthz. It returns an error unless

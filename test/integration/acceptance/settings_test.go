@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -63,8 +62,8 @@ func TestSettings_StoredBadValuesStopNeitherNewProxyNorRollback(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		validated := meta.FindStatusCondition(template.Status.Conditions, v1alpha1.ConditionValidated)
-		if validated == nil || validated.Reason != "TemplateInvalid" || !strings.Contains(validated.Message, "earlierCheckpointsMaxAge") {
+		validated := owncluster.Condition(template.Status.Conditions, v1alpha1.ConditionValidated)
+		if validated.Reason != "TemplateInvalid" || !strings.Contains(validated.Message, "earlierCheckpointsMaxAge") {
 			return fmt.Errorf("the condition is %+v", validated)
 		}
 		return nil

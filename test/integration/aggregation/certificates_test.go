@@ -68,8 +68,8 @@ func (s *server) startPoller(t *testing.T) *poller {
 		defer ticker.Stop()
 		for {
 			got, err := client.get(ctx, checkpointsPath)
-			if err == nil && got.code != http.StatusOK {
-				err = fmt.Errorf("%d %.300s", got.code, got.body)
+			if err == nil && got.Status != http.StatusOK {
+				err = fmt.Errorf("%d %.300s", got.Status, got.Body)
 			}
 			_, direct := servingSerial(ctx, s.bundle.Load())
 			if ctx.Err() != nil {

@@ -75,10 +75,10 @@ func TestChangeLog_RecordsAndServesBehindTheAggregator(t *testing.T) {
 	get := func(c client, path string, wantCode int) []byte {
 		t.Helper()
 		got, err := c.get(t.Context(), groupPath+"/namespaces/"+edge+"/"+path)
-		if err != nil || got.code != wantCode {
-			t.Fatalf("GET %s = %d, %v, want %d: %s", path, got.code, err, wantCode, got.body)
+		if err != nil || got.Status != wantCode {
+			t.Fatalf("GET %s = %d, %v, want %d: %s", path, got.Status, err, wantCode, got.Body)
 		}
-		return []byte(got.body)
+		return []byte(got.Body)
 	}
 
 	// 1. A watch reports damage that is repaired with the next request.
@@ -170,8 +170,8 @@ func TestChangeLog_FailureAffectsNothingElse(t *testing.T) {
 		groupPath:                                            http.StatusOK,
 		checkpointsPath:                                      http.StatusOK,
 	} {
-		if got, err := admin.get(t.Context(), path); err != nil || got.code != want {
-			t.Errorf("GET %s = %d, %v, want %d: %s", path, got.code, err, want, got.body)
+		if got, err := admin.get(t.Context(), path); err != nil || got.Status != want {
+			t.Errorf("GET %s = %d, %v, want %d: %s", path, got.Status, err, want, got.Body)
 		}
 	}
 	checkNamespaceDeletion(t)

@@ -5,7 +5,6 @@ package aggregation
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -156,20 +155,10 @@ func checkResponse(ctx context.Context, namespace, host, want string) error {
 	if err != nil {
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(address, "8080"), http.NoBody)
-	if err != nil {
-		return err
-	}
-	request.Host = host
-	request.Close = true
-	response, err := new(http.Transport).RoundTrip(request)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = response.Body.Close() }()
-	body, err := io.ReadAll(response.Body)
-	if err == nil && !strings.HasPrefix(string(body), want) {
-		err = fmt.Errorf("response is %s: %s", response.Status, body)
+	transport := &http.Transport{DisableKeepAlives: true}
+	got, err := owncluster.Get(ctx, transport.RoundTrip, "http://"+net.JoinHostPort(address, "8080"), host)
+	if err == nil && !strings.HasPrefix(got.Body, want) {
+		err = fmt.Errorf("response is %d: %s", got.Status, got.Body)
 	}
 	return err
 }

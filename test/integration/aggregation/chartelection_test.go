@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -80,13 +78,13 @@ func awaitAPIServers(t *testing.T, want int) {
 	if want > 0 {
 		kube(t, "-n", system, "rollout", "status", "deployment/holdfast-apiserver", "--timeout=3m")
 	}
-	pods := core(t).CoreV1().Pods(system)
+	client := core(t).CoreV1()
 	eventually(t, "the earlier API servers are gone", settleTimeout, func(ctx context.Context) error {
-		found, err := pods.List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=holdfast-apiserver"})
+		pods, err := owncluster.ListPods(ctx, client, system, "app.kubernetes.io/name=holdfast-apiserver")
 		if err != nil {
 			return err
 		}
-		return owncluster.CheckReady(found.Items, want)
+		return owncluster.CheckReady(pods, want)
 	})
 }
 
@@ -106,8 +104,8 @@ func auditResponds(t *testing.T) func(context.Context) error {
 			if err != nil {
 				return err
 			}
-			if got.code != http.StatusOK {
-				return fmt.Errorf("%d %s", got.code, got.body)
+			if got.Status != http.StatusOK {
+				return fmt.Errorf("%d %s", got.Status, got.Body)
 			}
 		}
 		return nil

@@ -5,7 +5,6 @@ package aggregation
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"testing"
 	"time"
@@ -95,13 +94,6 @@ func namespaceGone(t *testing.T, namespace string) func(ctx context.Context) err
 	}
 }
 
-// httpResult is a complete HTTP response and its latency.
-type httpResult struct {
-	code int
-	body string
-	took time.Duration
-}
-
 // client sends GET requests to one server.
 type client struct {
 	*http.Client
@@ -118,17 +110,6 @@ func aggregator(t *testing.T, config *rest.Config) client {
 	return client{found, config.Host}
 }
 
-func (c client) get(ctx context.Context, path string) (httpResult, error) {
-	began := time.Now()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.host+path, nil)
-	if err != nil {
-		return httpResult{}, err
-	}
-	response, err := c.Do(request)
-	if err != nil {
-		return httpResult{took: time.Since(began)}, err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	return httpResult{response.StatusCode, string(body), time.Since(began)}, err
+func (c client) get(ctx context.Context, path string) (owncluster.Response, error) {
+	return owncluster.Get(ctx, c.Do, c.host+path, "")
 }

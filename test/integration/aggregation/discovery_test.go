@@ -149,8 +149,8 @@ func getJSON(ctx context.Context, c client, path string, into any) (string, erro
 	if err != nil {
 		return "", err
 	}
-	if got.code != http.StatusOK {
-		return "", fmt.Errorf("GET %s returned status %d", path, got.code)
+	if got.Status != http.StatusOK {
+		return "", fmt.Errorf("GET %s returned status %d", path, got.Status)
 	}
-	return got.body, json.Unmarshal([]byte(got.body), into)
+	return got.Body, json.Unmarshal([]byte(got.Body), into)
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
@@ -47,10 +46,7 @@ func TestInformer_CatchesUpAfterServerKill(t *testing.T) {
 				return errors.New("the informer does not have the checkpoint")
 			}
 			v := stored.(*views.RetainedCheckpoint)
-			if err == nil && !meta.IsStatusConditionPresentAndEqual(v.Status.Conditions, views.ConditionVerified, verified) {
-				err = errors.New("the Verified condition has a different status")
-			}
-			return err
+			return errors.Join(err, owncluster.CheckCondition(v.Status.Conditions, views.ConditionVerified, verified))
 		}
 	}
 	eventually(t, "the informer sees a verified checkpoint", settleTimeout, hasVerified(metav1.ConditionTrue))

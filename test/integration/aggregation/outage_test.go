@@ -100,14 +100,14 @@ func checkFailsFast(t *testing.T) (slowest time.Duration) {
 		path := []string{groupPath, checkpointsPath}[i%2]
 		stalled := watchForStalls(t)
 		got, err := c.get(t.Context(), path)
-		got.took -= stalled()
+		got.Took -= stalled()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got.code != http.StatusServiceUnavailable || got.took > failFastLimit {
-			t.Errorf("GET %s while the server is down: %d after %s, want 503 within %s: %.200s", path, got.code, got.took, failFastLimit, got.body)
+		if got.Status != http.StatusServiceUnavailable || got.Took > failFastLimit {
+			t.Errorf("GET %s while the server is down: %d after %s, want 503 within %s: %.200s", path, got.Status, got.Took, failFastLimit, got.Body)
 		}
-		slowest = max(slowest, got.took)
+		slowest = max(slowest, got.Took)
 	}
 	return slowest
 }

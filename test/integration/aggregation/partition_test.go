@@ -83,11 +83,11 @@ func (s *server) checkLivenessAndDiscovery(t *testing.T, span time.Duration) (sl
 		visitor := aggregator(t, impersonate(owncluster.Config(t), fmt.Sprintf("visitor-%d", i)))
 		stalled = watchForStalls(t)
 		got, err := visitor.get(t.Context(), paths[i%len(paths)])
-		got.took -= stalled()
-		if err != nil || got.code != http.StatusOK || got.took > failFastLimit {
-			t.Errorf("after %d s discovery returned %d after %s, error %v, want 200 within %s: %.200s", i, got.code, got.took, err, failFastLimit, got.body)
+		got.Took -= stalled()
+		if err != nil || got.Status != http.StatusOK || got.Took > failFastLimit {
+			t.Errorf("after %d s discovery returned %d after %s, error %v, want 200 within %s: %.200s", i, got.Status, got.Took, err, failFastLimit, got.Body)
 		}
-		slowest = max(slowest, got.took)
+		slowest = max(slowest, got.Took)
 		if !s.running() {
 			t.Fatalf("after %d s the process exited", i)
 		}
@@ -102,8 +102,8 @@ func (s *server) checkLivenessAndDiscovery(t *testing.T, span time.Duration) (sl
 // wantOK sends a request directly to the process and returns an error unless the status is 200.
 func (s *server) wantOK(ctx context.Context, path string) error {
 	got, err := s.direct().get(ctx, path)
-	if err == nil && got.code != http.StatusOK {
-		err = fmt.Errorf("%s: %d %s", path, got.code, got.body)
+	if err == nil && got.Status != http.StatusOK {
+		err = fmt.Errorf("%s: %d %s", path, got.Status, got.Body)
 	}
 	return err
 }
@@ -115,8 +115,8 @@ func (s *server) servesCheckpoint(namespace, name string) func(ctx context.Conte
 	client := aggregator(s.T, owncluster.Config(s.T))
 	return func(ctx context.Context) error {
 		got, err := client.get(ctx, groupPath+"/namespaces/"+namespace+"/retainedcheckpoints/"+checkpoint.ViewName(name))
-		if err == nil && got.code != http.StatusOK {
-			err = fmt.Errorf("%d %s", got.code, got.body)
+		if err == nil && got.Status != http.StatusOK {
+			err = fmt.Errorf("%d %s", got.Status, got.Body)
 		}
 		return err
 	}

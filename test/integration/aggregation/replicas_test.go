@@ -192,8 +192,8 @@ func activeAddress(ctx context.Context, t *testing.T) (string, error) {
 
 func listSucceeds(ctx context.Context, t *testing.T) error {
 	got, err := aggregator(t, owncluster.Config(t)).get(ctx, checkpointsPath)
-	if err == nil && got.code != http.StatusOK {
-		err = fmt.Errorf("%d %s", got.code, got.body)
+	if err == nil && got.Status != http.StatusOK {
+		err = fmt.Errorf("%d %s", got.Status, got.Body)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // The names of two HAPTIC templates, of which only the newer was upgraded, and of their Leases.
@@ -134,7 +135,7 @@ func (w wantedView) check(ctx context.Context) error {
 	for _, kind := range []string{
 		views.ConditionVerified, views.ConditionPromoted, views.ConditionAcknowledged, views.ConditionIntended, views.ConditionRecoverable,
 	} {
-		problems = append(problems, wantCondition(found.Status.Conditions, kind, metav1.ConditionTrue))
+		problems = append(problems, owncluster.CheckCondition(found.Status.Conditions, kind, metav1.ConditionTrue))
 	}
 	if found.Status.Template.Name != w.template || found.Status.Position != views.PositionNewest || found.Status.Evidence == "" || len(found.Status.StoredFiles) != 8 {
 		problems = append(problems, fmt.Errorf("template %q, position %q, evidence %q, %d artifacts",
@@ -154,9 +155,9 @@ func (w wantedView) checkIntent(ctx context.Context) error {
 		return err
 	}
 	problems := []error{
-		wantCondition(found.Status.Conditions, views.ConditionRecoverable, metav1.ConditionTrue),
+		owncluster.CheckCondition(found.Status.Conditions, views.ConditionRecoverable, metav1.ConditionTrue),
 		// HAPTIC does not record whether it renders.
-		wantCondition(found.Status.Conditions, views.ConditionRendering, metav1.ConditionUnknown),
+		owncluster.CheckCondition(found.Status.Conditions, views.ConditionRendering, metav1.ConditionUnknown),
 	}
 	if found.Status.Source == nil || *found.Status.Source != w.source || found.Status.Checkpoint != w.checkpoint {
 		problems = append(problems, fmt.Errorf("source %+v and checkpoint %q, want %+v and %q",
@@ -189,8 +190,8 @@ func checkDamageDetected(t *testing.T, w wantedView) {
 			return err
 		}
 		return errors.Join(
-			wantCondition(damaged.Status.Conditions, views.ConditionVerified, metav1.ConditionFalse),
-			wantCondition(damaged.Status.Conditions, views.ConditionRecoverable, metav1.ConditionFalse))
+			owncluster.CheckCondition(damaged.Status.Conditions, views.ConditionVerified, metav1.ConditionFalse),
+			owncluster.CheckCondition(damaged.Status.Conditions, views.ConditionRecoverable, metav1.ConditionFalse))
 	})
 	patch(raw)
 	awaitViews(t, []wantedView{w})

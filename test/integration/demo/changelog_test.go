@@ -3,7 +3,6 @@
 package demo
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -161,19 +160,8 @@ func newAudit(t *testing.T) *audit {
 	pods, err := proxies(t.Context())
 	a.check(err)
 	a.proxy = pods[0]
-	processes, err := filepath.Glob("/proc/[0-9]*")
+	a.agentDir, err = owncluster.AgentDir(a.proxy.Name)
 	a.check(err)
-	for _, p := range processes {
-		// Both reads fail if the process has exited.
-		name, _ := os.ReadFile(p + "/comm")
-		environment, _ := os.ReadFile(p + "/environ")
-		if string(name) == "holdfast-agent\n" && bytes.Contains(environment, []byte("HOSTNAME="+a.proxy.Name+"\x00")) {
-			a.agentDir = p + "/root/var/lib/holdfast"
-		}
-	}
-	if a.agentDir == "" {
-		t.Fatalf("pod %s has no agent process", a.proxy.Name)
-	}
 	return a
 }
 

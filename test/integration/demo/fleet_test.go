@@ -64,7 +64,7 @@ func recoverable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return wantCondition(found.Status.Conditions, views.ConditionRecoverable, metav1.ConditionTrue)
+	return owncluster.CheckCondition(found.Status.Conditions, views.ConditionRecoverable, metav1.ConditionTrue)
 }
 
 func templateCondition(ctx context.Context, kind string, status metav1.ConditionStatus) error {
@@ -79,7 +79,7 @@ func templateCondition(ctx context.Context, kind string, status metav1.Condition
 	if config.Status.ObservedGeneration != config.Generation {
 		return fmt.Errorf("observedGeneration is %d, want %d", config.Status.ObservedGeneration, config.Generation)
 	}
-	return wantCondition(config.Status.Conditions, kind, status)
+	return owncluster.CheckCondition(config.Status.Conditions, kind, status)
 }
 
 // awaitTwoPods waits until exactly two pods have the name label, both Ready and not terminating.

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -166,7 +167,7 @@ func (s informerCache) tamper(t *testing.T, name string) {
 func (s informerCache) wantVerified(name string, verified metav1.ConditionStatus) error {
 	for _, item := range s.cache.List() {
 		if c := item.(*views.RetainedCheckpoint); c.Name == name {
-			return wantCondition(c.Status.Conditions, views.ConditionVerified, verified)
+			return owncluster.CheckCondition(c.Status.Conditions, views.ConditionVerified, verified)
 		}
 	}
 	return fmt.Errorf("the cache has no checkpoint %s", name)

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -128,7 +127,7 @@ func newest(ctx context.Context) (*views.RetainedCheckpoint, error) {
 func verdictsKnown(ctx context.Context) error {
 	items, err := checkpoints(ctx)
 	for i := range items {
-		if condition(items[i].Status.Conditions, views.ConditionVerified).Reason == "Verifying" {
+		if owncluster.Condition(items[i].Status.Conditions, views.ConditionVerified).Reason == "Verifying" {
 			return fmt.Errorf("checkpoint %s is still being verified", items[i].Name)
 		}
 	}
@@ -144,20 +143,6 @@ func mustNewest(t *testing.T) *views.RetainedCheckpoint {
 		t.Fatal(err)
 	}
 	return found
-}
-
-func condition(conditions []metav1.Condition, kind string) metav1.Condition {
-	if found := meta.FindStatusCondition(conditions, kind); found != nil {
-		return *found
-	}
-	return metav1.Condition{Type: kind, Status: "absent"}
-}
-
-func wantCondition(conditions []metav1.Condition, kind string, status metav1.ConditionStatus) error {
-	if found := condition(conditions, kind); found.Status != status {
-		return fmt.Errorf("condition %s is %s (%s: %s), want %s", kind, found.Status, found.Reason, found.Message, status)
-	}
-	return nil
 }
 
 type pod struct {

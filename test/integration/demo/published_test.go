@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // TestPublished_ReportsTamperingButNotChurn follows every version of the DeploymentIntent with a
@@ -24,7 +25,7 @@ func TestPublished_ReportsTamperingButNotChurn(t *testing.T) {
 	await := func(status metav1.ConditionStatus) *views.DeploymentIntentStatus {
 		t.Helper()
 		for {
-			if s := next(); condition(s.Conditions, views.ConditionPublished).Status == status {
+			if s := next(); owncluster.Condition(s.Conditions, views.ConditionPublished).Status == status {
 				return s
 			}
 		}
@@ -35,7 +36,7 @@ func TestPublished_ReportsTamperingButNotChurn(t *testing.T) {
 	patched := patchEntries(t, file, "tampered 1\n")
 	damaged := await(metav1.ConditionFalse)
 	checkWatchLatency(t, "a tampered map of the ordinary output reached the watcher", patched, time.Now())
-	if c := condition(damaged.Conditions, views.ConditionPublished); !strings.Contains(c.Message, file) || damaged.Published == nil {
+	if c := owncluster.Condition(damaged.Conditions, views.ConditionPublished); !strings.Contains(c.Message, file) || damaged.Published == nil {
 		t.Errorf("got message %q and status.published %+v, want the name %s and the previous set", c.Message, damaged.Published, file)
 	}
 	// The demo's driftPreventionInterval is 20 seconds.
@@ -59,7 +60,7 @@ func TestPublished_ReportsTamperingButNotChurn(t *testing.T) {
 		kube(t, append([]string{"-n", web}, strings.Fields(change)...)...)
 		for before := setID; setID == before; {
 			s := next()
-			if c := condition(s.Conditions, views.ConditionPublished); c.Status == metav1.ConditionFalse {
+			if c := owncluster.Condition(s.Conditions, views.ConditionPublished); c.Status == metav1.ConditionFalse {
 				t.Fatalf("Published is False after %q: %s: %s", change, c.Reason, c.Message)
 			}
 			setID = s.Published.SetID
@@ -94,7 +95,7 @@ func watchIntent(t *testing.T) func() *views.DeploymentIntentStatus {
 		if err := decoder.Decode(&intent); err != nil {
 			t.Fatalf("the watch ended with the condition %+v: %v", last, err)
 		}
-		last = condition(intent.Status.Conditions, views.ConditionPublished)
+		last = owncluster.Condition(intent.Status.Conditions, views.ConditionPublished)
 		return &intent.Status
 	}
 }

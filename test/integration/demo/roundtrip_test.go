@@ -22,6 +22,7 @@ import (
 	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 	"github.com/holdfast-project/holdfast/test/framework/publishtest"
 )
 
@@ -53,9 +54,9 @@ func TestRoundTrip_EveryFileFamilyVerifies(t *testing.T) {
 		for i := range items {
 			if found = &items[i]; found.Status.Template.Name == roundTrip {
 				return errors.Join(
-					wantCondition(found.Status.Conditions, views.ConditionVerified, metav1.ConditionTrue),
-					wantCondition(found.Status.Conditions, views.ConditionPromoted, metav1.ConditionTrue),
-					wantCondition(found.Status.Conditions, views.ConditionAcknowledged, metav1.ConditionTrue))
+					owncluster.CheckCondition(found.Status.Conditions, views.ConditionVerified, metav1.ConditionTrue),
+					owncluster.CheckCondition(found.Status.Conditions, views.ConditionPromoted, metav1.ConditionTrue),
+					owncluster.CheckCondition(found.Status.Conditions, views.ConditionAcknowledged, metav1.ConditionTrue))
 			}
 		}
 		return fmt.Errorf("none of %d checkpoints belongs to template %s", len(items), roundTrip)

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // TestServedRoute_AnswersDevelopersAndAuditors asks each question with one command. The developer has only the role
@@ -40,7 +41,7 @@ func TestServedRoute_AnswersDevelopersAndAuditors(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		return wantCondition(found.Status.Conditions, views.ConditionIntended, metav1.ConditionTrue)
+		return owncluster.CheckCondition(found.Status.Conditions, views.ConditionIntended, metav1.ConditionTrue)
 	})
 	defer kube(t, "-n", web, "wait", "--for=delete", "--timeout=2m", "servedroute/blog.office", "servedroute/idle", "servedroute/late")
 	defer kube(t, "-n", web, "delete", "--ignore-not-found", "rolebinding/"+developer, "service/idle", "service/late", "secret/it-users",

@@ -37,7 +37,7 @@ func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
 			status.Intent, found.Name, found.Status.PlanID, found.Status.Checksum)
 	}
 	for _, kind := range []string{views.ConditionReady, views.ConditionRendering, views.ConditionServing, views.ConditionRecoverable} {
-		if err := wantCondition(status.Conditions, kind, metav1.ConditionTrue); err != nil {
+		if err := owncluster.CheckCondition(status.Conditions, kind, metav1.ConditionTrue); err != nil {
 			t.Error(err)
 		}
 	}

@@ -185,9 +185,9 @@ var reloadSample = regexp.MustCompile(`(?m)^holdfast_agent_reloads_total.*`)
 func reloadsOf(t *testing.T, proxies []string) (samples []string) {
 	t.Helper()
 	for _, proxy := range proxies {
-		metrics, err := fetch(t.Context(), http.DefaultClient, "http://"+net.JoinHostPort(proxy, "9445")+"/metrics")
+		metrics, err := owncluster.GetOK(t.Context(), http.DefaultClient.Do, "http://"+net.JoinHostPort(proxy, "9445")+"/metrics", "")
 		must(t, err)
-		samples = append(samples, reloadSample.FindAllString(string(metrics), -1)...)
+		samples = append(samples, reloadSample.FindAllString(metrics, -1)...)
 	}
 	if len(samples) == 0 {
 		t.Fatal("the agents do not report their reloads")
@@ -298,8 +298,9 @@ func startPebble(t *testing.T) (rootPEM []byte) {
 		"certificate": owncluster.TempFile(t, "file", certificate), "privateKey": owncluster.TempFile(t, "file", key),
 	}}))
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{ServerName: "pebble.example", RootCAs: authority.Pool()}}}
-	owncluster.Eventually(t, "Pebble responds", *waitLimit, func(ctx context.Context) (err error) {
-		rootPEM, err = fetch(ctx, client, "https://127.0.0.1:15000/roots/0")
+	owncluster.Eventually(t, "Pebble responds", *waitLimit, func(ctx context.Context) error {
+		body, err := owncluster.GetOK(ctx, client.Do, "https://127.0.0.1:15000/roots/0", "")
+		rootPEM = []byte(body)
 		return err
 	})
 	return rootPEM

@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -144,9 +143,9 @@ func (c cluster) checkRolloutEnded(ctx context.Context, namespace, phase string)
 	if canary.Status.Phase != phase {
 		return fmt.Errorf("it is %q", canary.Status.Phase)
 	}
-	pods, err := c.Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=store"})
-	if err == nil && len(pods.Items) > 0 {
-		return fmt.Errorf("pod %s still exists", pods.Items[0].Name)
+	pods, err := owncluster.ListPods(ctx, c, namespace, "app=store")
+	if err == nil && len(pods) > 0 {
+		return fmt.Errorf("pod %s still exists", pods[0].Name)
 	}
 	return err
 }

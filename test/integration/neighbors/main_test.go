@@ -6,9 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -133,24 +130,6 @@ func jsonFile(t *testing.T, value any) string {
 	return owncluster.TempFile(t, "file", content)
 }
 
-// fetch returns the body of a response with the status 200.
-func fetch(ctx context.Context, client *http.Client, url string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := client.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s: %s", url, response.Status, body)
-	}
-	return body, err
-}
-
 func (c cluster) secret(t *testing.T, namespace, name string) map[string][]byte {
 	t.Helper()
 	secret, err := c.Secrets(namespace).Get(t.Context(), name, metav1.GetOptions{})
@@ -170,10 +149,10 @@ func (c cluster) read(ctx context.Context, into any, path ...string) error {
 // podIPs returns the addresses of a component's running pods. There must be at least one.
 func (c cluster) podIPs(t *testing.T, component string) []string {
 	t.Helper()
-	pods, err := c.Pods("").List(t.Context(), metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + component})
+	pods, err := owncluster.ListPods(t.Context(), c, "", "app.kubernetes.io/name="+component)
 	must(t, err)
 	var ips []string
-	for _, pod := range pods.Items {
+	for _, pod := range pods {
 		if pod.DeletionTimestamp == nil && pod.Status.Phase == corev1.PodRunning {
 			ips = append(ips, pod.Status.PodIP)
 		}

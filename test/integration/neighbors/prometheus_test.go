@@ -186,11 +186,11 @@ func query(ctx context.Context, expression string, since time.Time) (model.Matri
 }
 
 func callPrometheus(ctx context.Context, path string, data any) error {
-	body, err := fetch(ctx, http.DefaultClient, "http://"+prometheusAddress+"/api/v1/"+path)
+	body, err := owncluster.GetOK(ctx, http.DefaultClient.Do, "http://"+prometheusAddress+"/api/v1/"+path, "")
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(body, &struct{ Data any }{data})
+	return json.Unmarshal([]byte(body), &struct{ Data any }{data})
 }
 
 // podMonitor has the fields of a PodMonitor that the chart sets.

@@ -183,8 +183,8 @@ func (s *scenario) requestImpostors(impostors []*site) (stop func()) {
 		s.awaitStatus(impostor, http.StatusServiceUnavailable)
 		stops = append(stops, s.requestEveryProxy(trafficInterval, func(ctx context.Context, proxy *corev1.Pod) error {
 			got, err := s.client.get(ctx, proxy, impostor, "/")
-			if err == nil && got.status != http.StatusInternalServerError && got.status != http.StatusServiceUnavailable {
-				err = fmt.Errorf("%s through %s: status %d, want 500 or 503", impostor.host(), proxy.Name, got.status)
+			if err == nil && got.Status != http.StatusInternalServerError && got.Status != http.StatusServiceUnavailable {
+				err = fmt.Errorf("%s through %s: status %d, want 500 or 503", impostor.host(), proxy.Name, got.Status)
 			}
 
 			s.traffic.record(err)

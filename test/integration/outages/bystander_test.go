@@ -124,8 +124,8 @@ func (b *bystanderTest) serveEcho(target *site) {
 	b.await(target.host()+" is served", func(ctx context.Context) error {
 		return b.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			got, err := b.client.get(ctx, proxy, target, "/")
-			if err == nil && got.body != "echo" {
-				return fmt.Errorf("status %d, body %q", got.status, got.body)
+			if err == nil && got.Body != "echo" {
+				return fmt.Errorf("status %d, body %q", got.Status, got.Body)
 			}
 			return err
 		})

@@ -325,8 +325,8 @@ func (s *scenario) awaitMarker(marker string) {
 	s.await("every proxy responds with "+marker, func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			got, err := s.client.get(ctx, proxy, s.background, "/marker")
-			if err == nil && got.body != marker {
-				return fmt.Errorf("%s responds with %q", proxy.Name, got.body)
+			if err == nil && got.Body != marker {
+				return fmt.Errorf("%s responds with %q", proxy.Name, got.Body)
 			}
 			return err
 		})

@@ -5,8 +5,6 @@ package outages
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -168,20 +166,14 @@ func (c *cluster) setTemplate(ctx context.Context, spec *v1alpha1.HAProxyTemplat
 }
 
 func (c *cluster) pods(ctx context.Context, selector string) ([]corev1.Pod, error) {
-	list, err := c.core.Pods(fleetNamespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
-	if err != nil {
-		return nil, err
-	}
-	return list.Items, nil
+	return owncluster.ListPods(ctx, c.core, fleetNamespace, selector)
 }
 
 // readyPods returns the pods that a Service would send traffic to, except those on a lost node.
 func (c *cluster) readyPods(ctx context.Context, selector string) ([]corev1.Pod, error) {
-	pods, err := c.pods(ctx, selector)
+	pods, err := owncluster.ListReadyPods(ctx, c.core, fleetNamespace, selector)
 	lost := c.lostNode.Load()
-	return slices.DeleteFunc(pods, func(pod corev1.Pod) bool {
-		return !owncluster.IsReady(&pod) || lost != nil && pod.Spec.NodeName == *lost
-	}), err
+	return slices.DeleteFunc(pods, func(pod corev1.Pod) bool { return lost != nil && pod.Spec.NodeName == *lost }), err
 }
 
 // controllerMetrics returns the value of each metric, summed over its labels and all controllers.
@@ -205,42 +197,17 @@ func (c *cluster) addMetrics(ctx context.Context, sums map[string]float64, pod *
 	if err != nil {
 		return fmt.Errorf("reading the metrics of %s: %w", pod.Name, err)
 	}
-	return sumMetrics(sums, pod, text)
+	return owncluster.AddMetrics(sums, string(text))
 }
 
 // addAgentMetrics is like addMetrics. It connects as a client, because the NetworkPolicy does not admit kube-apiserver.
 func (c *client) addAgentMetrics(ctx context.Context, sums map[string]float64, proxy *corev1.Pod) error {
 	port, _ := strconv.Atoi(agentMetricsPort) // a constant
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://agent/metrics", nil)
+	response, err := owncluster.Get(ctx, c.throughPod(proxy, port).RoundTrip, "http://agent/metrics", "")
 	if err != nil {
 		return err
 	}
-	response, err := c.throughPod(proxy, port).RoundTrip(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	if err != nil {
-		return err
-	}
-	return sumMetrics(sums, proxy, text)
-}
-
-func sumMetrics(sums map[string]float64, pod *corev1.Pod, text []byte) error {
-	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 || fields[0] == "#" {
-			continue
-		}
-		value, err := strconv.ParseFloat(fields[len(fields)-1], 64)
-		if err != nil {
-			return fmt.Errorf("parsing the metrics of %s: %w", pod.Name, err)
-		}
-		name, _, _ := strings.Cut(fields[0], "{")
-		sums[name] += value
-	}
-	return nil
+	return owncluster.AddMetrics(sums, response.Body)
 }
 
 func (c *cluster) scale(ctx context.Context, deployment string, replicas int) error {

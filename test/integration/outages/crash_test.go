@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // crashInterval is how often the scenario looks for controllers that watch the Ingresses. A restarted controller
@@ -256,38 +255,18 @@ func (s *scenario) killControllersThatWatchIngresses(ctx context.Context) {
 	}
 }
 
+// programs has the program that each container of the fleet runs.
+var programs = map[string]string{"controller": "holdfast-controller", "agent": "holdfast-agent", "auth": "holdfast-auth", "haproxy": "haproxy"}
+
 // signalContainer sends a signal to a container of the fleet. The pod stays, and restarts it if it exits.
 func signalContainer(pod *corev1.Pod, name string, signal syscall.Signal) error {
 	if *kubeContext != "" {
-		at := slices.IndexFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool { return c.Name == name })
-		id := strings.TrimPrefix(pod.Status.ContainerStatuses[at].ContainerID, "containerd://")
+		id := strings.TrimPrefix(owncluster.ContainerStatus(pod, name).ContainerID, "containerd://")
 		return controlNode("on", pod.Spec.NodeName, "ctr", "-n", "k8s.io", "tasks", "kill", "--signal="+strconv.Itoa(int(signal)), id)
 	}
-	pid, err := findProcess(pod, name)
+	process, err := owncluster.MainProcess(pod.Name, programs[name])
 	if err != nil {
 		return err
 	}
-	return syscall.Kill(pid, signal)
-}
-
-// findProcess returns the PID of a container of the development cluster, which runs pods as local processes.
-func findProcess(pod *corev1.Pod, name string) (int, error) {
-	files, err := filepath.Glob("/proc/[0-9]*/environ")
-	if err != nil {
-		return 0, err
-	}
-	for _, file := range files {
-		environment, err := os.ReadFile(file)
-		if err != nil || !bytes.Contains(environment, []byte("HOSTNAME="+pod.Name+"\x00")) {
-			continue
-		}
-		// Skip the pod's other containers, and the probes.
-		command, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline"))
-		program, _, _ := strings.Cut(string(command), "\x00")
-		if !strings.HasSuffix(program, name) || bytes.HasSuffix(command, []byte("alive\x00")) {
-			continue
-		}
-		return strconv.Atoi(filepath.Base(filepath.Dir(file)))
-	}
-	return 0, errors.New("it has no process")
+	return syscall.Kill(process.PID, signal)
 }

@@ -112,8 +112,8 @@ func gatewayOptionalCRD(s *scenario) (repair func()) {
 	}
 	call := func(ctx context.Context, proxy *corev1.Pod) error {
 		got, err := s.client.get(ctx, proxy, rpc, "/shop.Orders/List")
-		if err == nil && got.status != http.StatusOK {
-			err = fmt.Errorf("%s: status %d, want 200", rpc.host(), got.status)
+		if err == nil && got.Status != http.StatusOK {
+			err = fmt.Errorf("%s: status %d, want 200", rpc.host(), got.Status)
 		}
 		return err
 	}
@@ -163,8 +163,8 @@ func gatewayWeightsShifted(s *scenario) (repair func()) {
 
 	stop := s.requestEveryProxy(busyInterval, func(ctx context.Context, proxy *corev1.Pod) error {
 		got, err := s.client.get(ctx, proxy, blue, "/")
-		if err == nil && got.status != http.StatusOK {
-			err = fmt.Errorf("status %d, want 200", got.status)
+		if err == nil && got.Status != http.StatusOK {
+			err = fmt.Errorf("status %d, want 200", got.Status)
 		}
 		s.traffic.record(err)
 		return nil

@@ -174,11 +174,11 @@ func installation(s *scenario) (repair func()) {
 func (s *scenario) awaitReplicas(w workload) (pods []corev1.Pod) {
 	s.t.Helper()
 	owncluster.Eventually(s.t, w.deployment+" has two Ready pods", setupLimit, func(ctx context.Context) error {
-		list, err := s.core.Pods(w.namespace).List(ctx, metav1.ListOptions{LabelSelector: w.selector})
+		all, err := owncluster.ListPods(ctx, s.core, w.namespace, w.selector)
 		if err != nil {
 			return err
 		}
-		pods = slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool { return pod.DeletionTimestamp != nil })
+		pods = slices.DeleteFunc(all, func(pod corev1.Pod) bool { return pod.DeletionTimestamp != nil })
 		return owncluster.CheckReady(pods, 2)
 	})
 	return pods

@@ -183,7 +183,7 @@ func (s *scenario) expectObservedCanary(build string, runHelm func(args []string
 	s.t.Helper()
 	checkLibrary := func(ctx context.Context, proxy *corev1.Pod) error {
 		got, err := s.client.get(ctx, proxy, s.background, "/marker")
-		if err == nil && (got.body == harmlessBuild) != (build == harmlessBuild) {
+		if err == nil && (got.Body == harmlessBuild) != (build == harmlessBuild) {
 			return fmt.Errorf("%s runs the previous library", proxy.Name)
 		}
 		return err

@@ -104,14 +104,14 @@ func (s *scenario) refuseStranger(site, stranger *site) (stop func()) {
 	stopAll := s.requestEveryProxy(20*time.Millisecond, func(ctx context.Context, proxy *corev1.Pod) error {
 		var theft error
 		if got, err := s.client.get(ctx, proxy, site, "/"); err == nil {
-			port, _ := strconv.Atoi(got.body) // an error page has no port
-			_, otherApplication := stranger.app.revisionOf(port, got.sent)
-			if bytes.Equal(got.certificate.Raw, certificate.Bytes) || port != 0 && otherApplication == nil {
+			port, _ := strconv.Atoi(got.Body) // an error page has no port
+			_, otherApplication := stranger.app.revisionOf(port, got.Sent)
+			if bytes.Equal(got.Certificate.Raw, certificate.Bytes) || port != 0 && otherApplication == nil {
 				theft = fmt.Errorf("%s serves the stranger for https://%s", proxy.Name, site.host())
 			}
 		}
-		if got, err := s.client.get(ctx, proxy, &plain, "/"); err == nil && got.status != http.StatusNotFound {
-			theft = fmt.Errorf("%s responds with %d for http://%s, which only the stranger names", proxy.Name, got.status, site.host())
+		if got, err := s.client.get(ctx, proxy, &plain, "/"); err == nil && got.Status != http.StatusNotFound {
+			theft = fmt.Errorf("%s responds with %d for http://%s, which only the stranger names", proxy.Name, got.Status, site.host())
 		}
 
 		s.traffic.record(theft)

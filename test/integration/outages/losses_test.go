@@ -131,8 +131,8 @@ func (s *scenario) awaitStatus(site *site, want int) {
 	s.await(fmt.Sprint(site.host(), " responds with ", want), func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			got, err := s.client.get(ctx, proxy, site, "/")
-			if err == nil && got.status != want {
-				return fmt.Errorf("%s responds with %d", proxy.Name, got.status)
+			if err == nil && got.Status != want {
+				return fmt.Errorf("%s responds with %d", proxy.Name, got.Status)
 			}
 			return err
 		})

@@ -66,8 +66,8 @@ func (s *scenario) awaitMistake(site *site, cause string) {
 
 	must(s.t, s.client.everyProxy(s.t.Context(), func(proxy *corev1.Pod) error {
 		response, err := s.client.get(s.t.Context(), proxy, site, "/new")
-		if err == nil && response.status != http.StatusOK {
-			return fmt.Errorf("/new gets status %d", response.status)
+		if err == nil && response.Status != http.StatusOK {
+			return fmt.Errorf("/new gets status %d", response.Status)
 		}
 		return err
 	}))

@@ -129,11 +129,7 @@ func (f *nodeFleet) uninstall() {
 
 // readyProxies returns the proxies whose nodes a load balancer would use.
 func (f *nodeFleet) readyProxies(ctx context.Context) ([]corev1.Pod, error) {
-	list, err := f.core.Pods(f.name).List(ctx, metav1.ListOptions{LabelSelector: proxySelector})
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool { return !owncluster.IsReady(&pod) }), nil
+	return owncluster.ListReadyPods(ctx, f.core, f.name, proxySelector)
 }
 
 // awaitProxies waits until two proxies serve all sites on the ports of their nodes.
@@ -175,10 +171,6 @@ func (f *nodeFleet) request(ctx context.Context, nodeIP string, site *site) erro
 		scheme = "https"
 		port = "443"
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+site.host()+"/", nil)
-	if err != nil {
-		return err
-	}
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		TLSClientConfig:   &tls.Config{RootCAs: f.client.roots},
@@ -186,15 +178,8 @@ func (f *nodeFleet) request(ctx context.Context, nodeIP string, site *site) erro
 			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(nodeIP, port))
 		},
 	}
-	received, err := transport.RoundTrip(request)
-	if err != nil {
-		return err
-	}
-	defer received.Body.Close()
-	if received.StatusCode != http.StatusOK {
-		return fmt.Errorf("status %d", received.StatusCode)
-	}
-	return nil
+	_, err := owncluster.GetOK(ctx, transport.RoundTrip, scheme+"://"+site.host()+"/", "")
+	return err
 }
 
 // expectFallbackCertificate checks that a host without a certificate gets the issuer's.

@@ -16,7 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
-	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
@@ -83,12 +82,11 @@ func (s *scenario) leaderOf(w workload, leaseName string) (leader, standby *core
 	s.t.Helper()
 	pods := s.awaitReplicas(w)
 	owncluster.Eventually(s.t, "a pod of "+w.deployment+" leads", *waitLimit, func(ctx context.Context) error {
-		lease, err := s.leases.Leases(w.namespace).Get(ctx, leaseName, metav1.GetOptions{})
+		holder, err := owncluster.LeaseHolder(ctx, s.leases, w.namespace, leaseName)
 		if err != nil {
 			return err
 		}
-		holder := ptr.Deref(lease.Spec.HolderIdentity, "")
-		i := slices.IndexFunc(pods, func(pod corev1.Pod) bool { return strings.HasPrefix(holder, pod.Name) })
+		i := slices.IndexFunc(pods, func(pod corev1.Pod) bool { return strings.HasPrefix(string(holder), pod.Name) })
 		if i < 0 {
 			return fmt.Errorf("the holder is %q", holder)
 		}
@@ -284,8 +282,8 @@ func (s *scenario) deployApplication(node string) *site {
 
 // checkReadyOn returns an error unless a deployed application has a Ready pod on a matching node.
 func (c *cluster) checkReadyOn(ctx context.Context, s *site, matches func(node string) bool) error {
-	pods, err := c.core.Pods(s.app.namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=" + s.app.name})
-	if err == nil && !slices.ContainsFunc(pods.Items, func(pod corev1.Pod) bool { return owncluster.IsReady(&pod) && matches(pod.Spec.NodeName) }) {
+	pods, err := owncluster.ListReadyPods(ctx, c.core, s.app.namespace, "app="+s.app.name)
+	if err == nil && !slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return matches(pod.Spec.NodeName) }) {
 		return fmt.Errorf("%s has no Ready pod on the expected node", s.app.name)
 	}
 	return err

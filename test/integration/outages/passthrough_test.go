@@ -201,7 +201,7 @@ func (s *scenario) expectRefusal(site *site) {
 	s.t.Helper()
 	must(s.t, s.client.everyProxy(s.t.Context(), func(proxy *corev1.Pod) error {
 		if got, err := s.client.get(s.t.Context(), proxy, site, "/"); err == nil {
-			return fmt.Errorf("%s through %s: status %d, want a failed handshake", site.host(), proxy.Name, got.status)
+			return fmt.Errorf("%s through %s: status %d, want a failed handshake", site.host(), proxy.Name, got.Status)
 		}
 		return nil
 	}))

@@ -168,7 +168,7 @@ func rollbackWithHeldTypo(s *scenario) (repair func()) {
 	s.rollBack(good, s.served(blog))
 	stopWatching := s.requestEveryProxy(canaryRequestInterval, func(ctx context.Context, proxy *corev1.Pod) error {
 		got, err := s.client.get(ctx, proxy, blog, "/")
-		if err == nil && got.status == http.StatusFound {
+		if err == nil && got.Status == http.StatusFound {
 			s.traffic.record(fmt.Errorf("%s serves the undone redirect again", proxy.Name))
 		}
 		return nil
@@ -266,16 +266,16 @@ func (s *scenario) newClosingSite(name string) *closingSite {
 		if err != nil {
 			return err
 		}
-		if got.status == http.StatusForbidden {
+		if got.Status == http.StatusForbidden {
 			firstDenials.LoadOrStore(proxy.Name, time.Now())
 			signalClosed()
 			return nil
 		}
 		// A worker that is being replaced by a reload can still accept a connection.
 		denied, wasDenied := firstDenials.Load(proxy.Name)
-		reopened := wasDenied && got.sent.Sub(denied.(time.Time)) > trafficInterval
-		if reopened || got.status != http.StatusOK {
-			return fmt.Errorf("%s through %s: status %d (denied before: %t)", c.host(), proxy.Name, got.status, wasDenied)
+		reopened := wasDenied && got.Sent.Sub(denied.(time.Time)) > trafficInterval
+		if reopened || got.Status != http.StatusOK {
+			return fmt.Errorf("%s through %s: status %d (denied before: %t)", c.host(), proxy.Name, got.Status, wasDenied)
 		}
 		return nil
 	}

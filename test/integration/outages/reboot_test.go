@@ -51,7 +51,7 @@ func nodeRebooted(s *scenario) (repair func()) {
 		time.Sleep(reloadPause) // leaves HAProxy time to listen, and the kubelet time to probe it
 		proxy = s.awaitStartedAfter(proxy, lost)
 		if got, err := s.client.get(s.t.Context(), proxy, deleted, "/"); err == nil {
-			s.t.Errorf("the rebooted proxy responds with %d for the deleted Ingress", got.status)
+			s.t.Errorf("the rebooted proxy responds with %d for the deleted Ingress", got.Status)
 		}
 		if owncluster.IsReady(proxy) {
 			s.t.Error("the rebooted proxy is Ready without a controller")

@@ -14,10 +14,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // This file has the steps for outages in which nothing can be rendered, so that new proxies must
@@ -30,10 +30,7 @@ func (c *cluster) checkRecoverable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	switch found := meta.FindStatusCondition(intent.Status.Conditions, views.ConditionRecoverable); {
-	case found == nil:
-		return errors.New("the DeploymentIntent has no Recoverable condition")
-	case found.Status != metav1.ConditionTrue:
+	if found := owncluster.Condition(intent.Status.Conditions, views.ConditionRecoverable); found.Status != metav1.ConditionTrue {
 		return fmt.Errorf("the DeploymentIntent has Recoverable=%s (%s)", found.Status, found.Reason)
 	}
 	list, err := c.views.RetainedCheckpoints(fleetNamespace).List(ctx, metav1.ListOptions{})
@@ -79,11 +76,11 @@ func (s *scenario) dependOnHTTPResource() {
 	s.awaitRecoverable()
 }
 
-func (s *scenario) leaseHolder() string {
+func (s *scenario) leaseHolder() owncluster.Holder {
 	s.t.Helper()
-	lease, err := s.leases.Leases(fleetNamespace).Get(s.t.Context(), leaderLease, metav1.GetOptions{})
+	holder, err := owncluster.LeaseHolder(s.t.Context(), s.leases, fleetNamespace, leaderLease)
 	must(s.t, err)
-	return ptr.Deref(lease.Spec.HolderIdentity, "")
+	return holder
 }
 
 // killPods deletes pods without letting them shut down. The development cluster kills the processes
@@ -187,12 +184,12 @@ func (c *cluster) checkAppliedIntent(ctx context.Context, proxy *corev1.Pod) err
 	if intent.Status.Intent == nil {
 		return errors.New("no intent is recorded")
 	}
-	log, err := c.core.Pods(fleetNamespace).GetLogs(proxy.Name, &corev1.PodLogOptions{Container: "agent"}).DoRaw(ctx)
+	log, err := owncluster.Log(ctx, c.core, proxy, corev1.PodLogOptions{Container: "agent"})
 	if err != nil {
 		return err
 	}
 	// The rest of the message differs between releases.
-	applies := slices.DeleteFunc(strings.Split(string(log), "\n"), func(line string) bool { return !strings.Contains(line, `"Applied `) })
+	applies := slices.DeleteFunc(strings.Split(log, "\n"), func(line string) bool { return !strings.Contains(line, `"Applied `) })
 	plan := intent.Status.Intent.PlanID
 	if len(applies) == 0 || slices.ContainsFunc(applies, func(line string) bool { return !strings.Contains(line, plan) }) {
 		return fmt.Errorf("%s logged the applies %q, want only plan %s", proxy.Name, applies, plan)
@@ -227,10 +224,8 @@ func (s *scenario) addStuckProxy() (remove func()) {
 		if err != nil {
 			return err
 		}
-		for _, c := range pod.Status.ContainerStatuses {
-			if c.Name == haproxy.Name && c.State.Waiting != nil && c.State.Waiting.Message != "" {
-				return nil
-			}
+		if waiting := owncluster.ContainerStatus(pod, haproxy.Name).State.Waiting; waiting != nil && waiting.Message != "" {
+			return nil
 		}
 		return fmt.Errorf("the containers are %+v", pod.Status.ContainerStatuses)
 	})

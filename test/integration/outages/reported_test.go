@@ -11,7 +11,6 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -117,7 +116,7 @@ func leaseUpdatesDenied(s *scenario) (repair func()) {
 	s.withheld.Store(&withheldSite{site: added, created: time.Now()})
 	awaitReady("False/IntentNotRecorded")
 	s.awaitView("the view names the policy", func(status *views.DeploymentIntentStatus) error {
-		if c := meta.FindStatusCondition(status.Conditions, views.ConditionReady); c == nil || !containsAll(c.Message, "ValidatingAdmissionPolicy 'outages'") {
+		if c := owncluster.Condition(status.Conditions, views.ConditionReady); !containsAll(c.Message, "ValidatingAdmissionPolicy 'outages'") {
 			return fmt.Errorf("the condition is %v", c)
 		}
 		return nil

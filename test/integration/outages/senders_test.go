@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -107,9 +106,9 @@ func (s *scenario) dropAPIServerPackets(pod *corev1.Pod) (undo func()) {
 		must(s.t, err)
 		return out
 	}
-	pid, err := findProcess(pod, "controller")
+	controller, err := owncluster.MainProcess(pod.Name, "holdfast-controller")
 	must(s.t, err)
-	localPort := regexp.MustCompile(fmt.Sprintf(`:(\d+) +\S+:443 .*pid=%d,`, pid))
+	localPort := regexp.MustCompile(fmt.Sprintf(`:(\d+) +\S+:443 .*pid=%d,`, controller.PID))
 	var rules []string
 	for _, found := range localPort.FindAllStringSubmatch(run("ss", "-Htnp"), -1) {
 		rules = append(rules, "pref 1 ipproto tcp blackhole dport 443 sport "+found[1], "pref 1 ipproto tcp blackhole sport 443 dport "+found[1])
@@ -185,13 +184,13 @@ func (s *scenario) killContainer(pod *corev1.Pod, name string) (awaitRestart fun
 // awaitRestart waits until a container has restarted since pod was read, and is ready.
 func (s *scenario) awaitRestart(pod *corev1.Pod, name string) {
 	s.t.Helper()
-	at := slices.IndexFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool { return c.Name == name })
+	restarts := owncluster.ContainerStatus(pod, name).RestartCount
 	s.await("the container "+name+" has restarted", func(ctx context.Context) error {
 		now, err := s.core.Pods(fleetNamespace).Get(ctx, pod.Name, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
-		if c := now.Status.ContainerStatuses[at]; !c.Ready || c.RestartCount == pod.Status.ContainerStatuses[at].RestartCount {
+		if c := owncluster.ContainerStatus(now, name); !c.Ready || c.RestartCount == restarts {
 			return fmt.Errorf("ready is %t after %d restarts", c.Ready, c.RestartCount)
 		}
 		return nil

@@ -233,12 +233,8 @@ func (s *scenario) containers() string {
 		pods, err := s.pods(s.t.Context(), selector)
 		must(s.t, err)
 		for _, pod := range pods {
-			var restarts int32
-			for _, c := range pod.Status.ContainerStatuses {
-				restarts += c.RestartCount
-			}
 			if pod.DeletionTimestamp == nil {
-				fmt.Fprintf(&text, "%s (%d restarts) ", pod.Name, restarts)
+				fmt.Fprintf(&text, "%s (%d restarts) ", pod.Name, owncluster.Restarts(&pod))
 			}
 		}
 	}
@@ -450,7 +446,7 @@ func (s *scenario) renew(sites ...*site) {
 		s.await("the new certificate of "+site.host()+" is served", func(ctx context.Context) error {
 			return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 				got, err := s.client.get(ctx, proxy, site, "/")
-				if err == nil && got.certificate.SerialNumber.Cmp(serial) != 0 {
+				if err == nil && got.Certificate.SerialNumber.Cmp(serial) != 0 {
 					return fmt.Errorf("%s presents an older certificate", proxy.Name)
 				}
 				return err
@@ -482,8 +478,8 @@ func (s *scenario) controlBackend(path string) {
 	s.await("the backend has received "+path, func(ctx context.Context) error {
 		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
 			got, err := s.client.get(ctx, proxy, s.background, path)
-			if err == nil && got.status != http.StatusOK {
-				return fmt.Errorf("status %d", got.status)
+			if err == nil && got.Status != http.StatusOK {
+				return fmt.Errorf("status %d", got.Status)
 			}
 			return err
 		})

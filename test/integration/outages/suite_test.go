@@ -244,8 +244,8 @@ func (s *suite) checkPreviousSitesAreGone(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if got.status != http.StatusNotFound {
-				return fmt.Errorf("%s through %s: status %d, want 404", previous.host(), proxy.Name, got.status)
+			if got.Status != http.StatusNotFound {
+				return fmt.Errorf("%s through %s: status %d, want 404", previous.host(), proxy.Name, got.Status)
 			}
 		}
 		return nil

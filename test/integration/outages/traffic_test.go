@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -19,6 +18,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -42,13 +43,6 @@ type client struct {
 	forwards *portForwards
 }
 
-type response struct {
-	sent        time.Time
-	status      int
-	body        string
-	certificate *x509.Certificate
-}
-
 func (c *client) dial(ctx context.Context, proxy *corev1.Pod, port int) (net.Conn, error) {
 	if c.forwards != nil {
 		return c.forwards.dial(ctx, proxy.Name, port)
@@ -66,7 +60,7 @@ func (c *client) throughPod(proxy *corev1.Pod, port int) *http.Transport {
 }
 
 // get sends one request on a new connection.
-func (c *client) get(ctx context.Context, proxy *corev1.Pod, s *site, path string) (*response, error) {
+func (c *client) get(ctx context.Context, proxy *corev1.Pod, s *site, path string) (owncluster.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	scheme := "http"
@@ -75,27 +69,11 @@ func (c *client) get(ctx context.Context, proxy *corev1.Pod, s *site, path strin
 		scheme = "https"
 		port = httpsPort
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+s.host()+path, nil)
-	if err != nil {
-		return nil, err
-	}
 	transport := c.throughPod(proxy, port)
 	if s.identity != nil {
 		transport.TLSClientConfig.Certificates = []tls.Certificate{*s.identity}
 	}
-	result := &response{sent: time.Now()}
-	received, err := transport.RoundTrip(request)
-	if err != nil {
-		return nil, err
-	}
-	defer received.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(received.Body, 1024))
-	result.status = received.StatusCode
-	result.body = string(body)
-	if received.TLS != nil {
-		result.certificate = received.TLS.PeerCertificates[0]
-	}
-	return result, err
+	return owncluster.Get(ctx, transport.RoundTrip, scheme+"://"+s.host()+path, "")
 }
 
 // check requests a site, and returns an error unless a running endpoint of its application responds
@@ -126,17 +104,17 @@ func (c *client) servedRevision(ctx context.Context, proxy *corev1.Pod, s *site)
 	if err != nil {
 		return 0, err
 	}
-	if got.status != want {
-		return 0, fmt.Errorf("status %d, want %d", got.status, want)
+	if got.Status != want {
+		return 0, fmt.Errorf("status %d, want %d", got.Status, want)
 	}
 	if s.deniedPath != "" {
 		return 0, nil
 	}
-	port, err := strconv.Atoi(got.body)
+	port, err := strconv.Atoi(got.Body)
 	if err != nil {
 		return 0, err
 	}
-	return s.app.revisionOf(port, got.sent)
+	return s.app.revisionOf(port, got.Sent)
 }
 
 // checkFallbackCertificate returns an error unless a TLS handshake for the host gets the issuer's

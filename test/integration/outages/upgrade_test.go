@@ -300,7 +300,7 @@ func (s *scenario) servePasswordSite(name string) {
 		wait.UntilWithContext(ctx, func(ctx context.Context) {
 			// The other clients report proxies that do not respond.
 			_ = s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
-				if got, err := s.client.get(ctx, proxy, vault, "/"); err == nil && got.status == http.StatusOK {
+				if got, err := s.client.get(ctx, proxy, vault, "/"); err == nil && got.Status == http.StatusOK {
 					s.t.Errorf("%s serves %s without a password", proxy.Name, vault.host())
 				}
 				return nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // This file compares what a viewer reads in the DeploymentIntent with what the proxies do.
@@ -51,11 +53,10 @@ var (
 func (v verdict) check(status *views.DeploymentIntentStatus) error {
 	var problems []error
 	for kind, want := range v {
-		switch c := meta.FindStatusCondition(status.Conditions, kind); {
-		case c == nil:
-			problems = append(problems, fmt.Errorf("there is no condition %s", kind))
-		case want != string(c.Status) && want != string(c.Status)+"/"+c.Reason:
-			problems = append(problems, fmt.Errorf("%s is %s/%s (%s), want %s", kind, c.Status, c.Reason, c.Message, want))
+		if wantStatus, reason, hasReason := strings.Cut(want, "/"); hasReason {
+			problems = append(problems, owncluster.CheckReason(status.Conditions, kind, metav1.ConditionStatus(wantStatus), reason))
+		} else {
+			problems = append(problems, owncluster.CheckCondition(status.Conditions, kind, metav1.ConditionStatus(want)))
 		}
 	}
 	return errors.Join(problems...)
