@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -118,6 +119,7 @@ func (a *poller) stopAndCheck(t *testing.T, when string) {
 //
 // See kubernetes/kubernetes#66448.
 func TestServingCertificate_ReloadsWithoutRestart(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	s := serve(t, "")
 	watch := openWatch(t)
 	process := s.process.Pid
@@ -163,6 +165,7 @@ func openWatch(t *testing.T) <-chan error {
 // TestCARotation_FailsNoRequest rotates to a new CA in the order given in manifests/components/issuer/README.md: the
 // bundle contains both CAs before the server presents a certificate from the new one.
 func TestCARotation_FailsNoRequest(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	s := serve(t, "")
 	old := s.ca
 	next := certificates.NewAuthority(t, "second")
@@ -187,6 +190,7 @@ func TestCARotation_FailsNoRequest(t *testing.T) {
 // the CA but reissues the server's certificate only weeks later. This works because the manifests
 // make the CA keep its private key.
 func TestCARenewal_FailsNoRequest(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	s := serve(t, "")
 	renewed := s.ca.Renew()
 	poll := s.startPoller(t)

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -59,6 +60,7 @@ func awaitRecords(t *testing.T, kind views.ChangeType, count int) (last *views.C
 
 // TestChangeLog_RecordsAndServesBehindTheAggregator has steps that build on each other.
 func TestChangeLog_RecordsAndServesBehindTheAggregator(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	kube(t, "-n", edge, "delete", "--ignore-not-found", "haproxytemplateconfig", template)
 	s := serveWithLog(t)
 	o := retain(t)
@@ -162,6 +164,7 @@ func TestChangeLog_RecordsAndServesBehindTheAggregator(t *testing.T) {
 }
 
 func TestChangeLog_FailureAffectsNothingElse(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	serve(t, "", "--change-log-namespace=missing")
 	admin := aggregator(t, owncluster.Config(t))
 	for path, want := range map[string]int{

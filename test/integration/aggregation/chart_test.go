@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -28,6 +29,7 @@ const (
 // TestHelm_FullReleaseLifecycle covers the parts of the chart that depend on the cluster's state.
 // Each step builds on the previous one.
 func TestHelm_FullReleaseLifecycle(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	requireHelm(t)
 	emptyCluster(t)
 	before := listAllObjects(t)

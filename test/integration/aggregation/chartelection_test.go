@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -21,6 +22,7 @@ const (
 
 // Argo CD ignores Leases and EndpointSlices.
 func TestChart_PortChangesWithoutLeasesAndEndpointSlices(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	prepareForChart(t)
 	sync := func(port string) string {
 		rendered := helm(t, "template", "holdfast", chart, "--namespace", system, "--no-hooks", twoAPIServers,
@@ -44,6 +46,7 @@ func TestChart_PortChangesWithoutLeasesAndEndpointSlices(t *testing.T) {
 }
 
 func TestHelm_TwoAPIServersBecomeOne(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	prepareForChart(t)
 	helm(t, "install", "holdfast", chart, "--namespace", system, noValidation, twoAPIServers)
 	awaitAPIServers(t, 2)

@@ -11,9 +11,11 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/manifests"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestHelm_RollbackKeepsFieldOfLaterRelease(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	const template = "haproxytemplateconfig/edge"
 	installServingFleet(t)
 	defer uninstallServingFleet(t)
@@ -31,6 +33,7 @@ func TestHelm_RollbackKeepsFieldOfLaterRelease(t *testing.T) {
 }
 
 func TestHelm_UnwatchedIngressLosesItsAddress(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	const addresses = ".status.loadBalancer.ingress[*].ip"
 	installServingFleet(t, "--set=spec.ingress.publish.addresses={192.0.2.1}")
 	defer uninstallServingFleet(t)

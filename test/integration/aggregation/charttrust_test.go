@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -16,6 +17,7 @@ var firstChart = flag.String("first-chart", chart, "the chart from which TestHel
 
 // The development cluster has no load balancer and enforces no NetworkPolicy, so this test checks the stored objects.
 func TestHelm_DefaultsTrustNoTenant(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	requireHelm(t)
 	emptyCluster(t)
 	kube(t, "apply", "-k", "../../../manifests/overlays/demo/web")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // requestRules returns a Helm flag that adds rules to the Ingress library.
@@ -18,6 +20,7 @@ func requestRules(rules string) string {
 // TestHelm_WaitsForTheTemplate checks that Helm's exit code says whether the template is in use. Each
 // step builds on the previous one.
 func TestHelm_WaitsForTheTemplate(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	requireHelm(t)
 	emptyCluster(t)
 	before := listAllObjects(t)

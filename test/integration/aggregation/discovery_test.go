@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/discovery"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -22,6 +23,7 @@ import (
 // resource. Our resources must also be in no category but ours, so that "kubectl get all" does not depend on
 // our server.
 func TestDiscovery_NamesDoNotCollide(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	serve(t, "")
 	var lists []*metav1.APIResourceList
 	eventually(t, "discovery is complete", settleTimeout, func(context.Context) error {
@@ -59,6 +61,7 @@ func TestDiscovery_NamesDoNotCollide(t *testing.T) {
 // TestOpenAPI_DefinesOurKindsOnce checks our group's OpenAPI v3 document, and the OpenAPI v2
 // document in which the aggregator merges all groups.
 func TestOpenAPI_DefinesOurKindsOnce(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	serve(t, "")
 	merged := aggregator(t, owncluster.Config(t))
 	var v3 struct {

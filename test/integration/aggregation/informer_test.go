@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -28,6 +29,7 @@ const resyncLimit = 30 * time.Second
 //
 // See kyverno/kyverno#11574 and kyverno/reports-server#156.
 func TestInformer_CatchesUpAfterServerKill(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	s := serve(t, "")
 	name, file := storeCheckpoint(t, "killed")
 	informer := typedinformer.New(versioned.NewForConfigOrDie(owncluster.Config(t)).RetainedV1alpha1().RetainedCheckpoints(edge), &views.RetainedCheckpoint{}, "")

@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/cert"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -85,6 +86,7 @@ func servingCertTrusted(ctx context.Context) error {
 // the CA bundle and edits the spec as another tool might. The issuers must create exactly one CA,
 // restore the spec, and then stop writing.
 func TestIssuer_TwoReplicasConverge(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	kube(t, "apply", "--server-side", "-f", apiServiceFile, "-f", issuerSecrets, "-f", "../../../manifests/base/apiserver/registration.yaml")
 	t.Cleanup(func() {
 		if _, err := tryKube(context.Background(), "delete", "-f", issuerSecrets); err != nil {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -99,6 +100,7 @@ func createFleet(t *testing.T, namespace string) {
 
 // TestManyNamespaces_AreCheapAndIndependent prints the figures in docs/tasks/capacity.md.
 func TestManyNamespaces_AreCheapAndIndependent(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	const rbac = "../../../manifests/base/apiserver/rbac.yaml,../../../manifests/components/cluster-wide-watches/rbac.yaml"
 	kube(t, "apply", "-f", rbac)
 	defer kube(t, "delete", "--ignore-not-found", "-f", rbac)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -28,6 +29,7 @@ const (
 // TestMemory_StaysWithinLimitUnderAbuse checks that slow readers and idle connections keep the
 // server well below the memory limit in the manifests, and that other clients are still served.
 func TestMemory_StaysWithinLimitUnderAbuse(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	s := serve(t, "")
 	filling := append([]byte("large.example web\n# "), bytes.Repeat([]byte("x"), largeFile)...)
 	name, _ := storeOutput(t, edge, outputWith(t, "large", append(filling, '\n')))

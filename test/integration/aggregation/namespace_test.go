@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // doomed is a namespace that a test deletes together with its contents.
@@ -18,6 +20,7 @@ const doomed = "doomed"
 //
 // See kubernetes/kubernetes#86666.
 func TestNamespaceDeletion_CompletesWithCheckpoints(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	s := serve(t, "")
 	namespaces := core(t).CoreV1().Namespaces()
 	if _, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: doomed}}, metav1.CreateOptions{}); err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -35,6 +36,7 @@ const (
 //
 // See kubernetes/kubernetes#60807 and helm/helm#6361.
 func TestOutage_FailsFastAndUnblocksNamespaceDeletion(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	s := serve(t, "")
 	namespaces := core(t).CoreV1().Namespaces()
 	output := newOutput(t, "outage")
@@ -156,6 +158,7 @@ func discoveryFails(t *testing.T) func(context.Context) error {
 //
 // See kubernetes/kubernetes#141318.
 func TestFrozenServer_BecomesAvailableAgain(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	s := serve(t, "")
 	frozen := time.Now()
 	s.signal(syscall.SIGSTOP)

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -38,6 +39,7 @@ func hostPort(host string) string {
 // TestPartition_ServerStaysLiveAndRecovers blocks the server's connections to kube-apiserver. The
 // server must stay live, keep serving discovery, and catch up afterwards.
 func TestPartition_ServerStaysLiveAndRecovers(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	kubeconfig, route := kubeconfigViaRelay(t)
 	s := serve(t, kubeconfig)
 	createOrphan(t, "before")

@@ -23,6 +23,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -39,6 +40,7 @@ const (
 // permissions from the manifests. They must create their Lease and EndpointSlice at startup, and
 // recreate them after a deletion.
 func TestHighAvailability_RecreatesLeaseAndEndpointSlice(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	replicas := startReplicas(t)
 
 	for _, deleted := range []string{activeLease, activeSlice} {
@@ -63,6 +65,7 @@ func TestHighAvailability_RecreatesLeaseAndEndpointSlice(t *testing.T) {
 
 // An unavailable aggregated API blocks the deletion of namespaces. See open-policy-agent/gatekeeper#2363.
 func TestHighAvailability_SurvivesSlowLeaseWrites(t *testing.T) {
+	effort.Require(t, effort.PullRequest)
 	replicas := startReplicas(t)
 	delayLeaseWrites(t, 2*time.Second)
 	stopping, err := activeAddress(t.Context(), t)

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -47,6 +48,7 @@ const (
 
 // The API server starts without the CRDs and without the permission to read them.
 func TestHelm_TenantReadsServedRoutes(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	installServingFleet(t)
 	crds := owncluster.Binary("definitions/gateway-api")
 	defer kube(t, "delete", "--ignore-not-found", "-f", crds)

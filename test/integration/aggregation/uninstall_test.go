@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -126,6 +127,7 @@ func checkNamespaceDeletion(t *testing.T) time.Duration {
 //
 // See kubernetes/kubernetes#60807.
 func TestUninstall_DocumentedCommandsLeaveNothing(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	emptyCluster(t)
 	before := listAllObjects(t)
 	for writes := 1; killAtWrite(t, writes, "kubectl", "apply", "--server-side", "-k", overlay); writes += 3 {
@@ -157,6 +159,7 @@ func TestUninstall_DocumentedCommandsLeaveNothing(t *testing.T) {
 // object at a time. At no point may an APIService exist without a server behind it, because that
 // blocks namespace deletion in the whole cluster. Uninstalling must leave nothing behind.
 func TestReleaseManifests_NeverLeaveDeadAPIService(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	files := t.TempDir()
 	if _, err := owncluster.Output(exec.CommandContext(t.Context(), "../../../hack/release/install-files.sh", chart, files)); err != nil {
 		t.Fatal(err)
@@ -233,6 +236,7 @@ func checkInstallAndUninstall(t *testing.T, file string, withJob bool) {
 // points. The chart must install in audit mode, never leave an APIService without a
 // server, and uninstall completely.
 func TestHelm_NeverLeavesDeadAPIService(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	requireHelm(t)
 	emptyCluster(t)
 	before := listAllObjects(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -28,6 +29,7 @@ const (
 // must serve checkpoints in both of HAPTIC's storage layouts. The audit log must show no writes
 // outside the change log with one replica, and only writes to the server's own Lease and EndpointSlice with two.
 func TestAuditOnly_ServesHAPTICObjectsWithoutWriting(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	onClusterWithHAPTIC(t, "create", "--field-manager=helm")
 	kube(t, "create", "namespace", hapticNamespace)
 	older := (&hapticRelease{t: t, template: olderTemplate}).store()

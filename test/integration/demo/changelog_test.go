@@ -32,6 +32,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
@@ -46,6 +47,7 @@ func usesChangeLog(c docs.Command) bool {
 // TestChangeLog_AnswersAnAuditor changes and attacks a fleet whose endpoints keep changing. It then
 // follows docs/tasks/audit-a-fleet.md with only the auditor's role.
 func TestChangeLog_AnswersAnAuditor(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	a := newAudit(t)
 	defer a.cleanUp()
 	stopChurn := a.churnEndpoints()

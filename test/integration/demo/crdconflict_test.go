@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // controllerAccount is the controllers' user name in kube-apiserver.
@@ -27,6 +29,7 @@ var sharedCRDs = []string{
 // CRDs must stay unchanged, and the controllers must exit with an explanation before they write
 // anything. Once Holdfast's CRDs replace HAPTIC's, the same controllers must start.
 func TestFullOverlay_RefusesHAPTICCRDs(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	onClusterWithHAPTIC(t, "apply", "--server-side")
 	t.Run("server-side apply conflicts depend on the field manager", checkApplyConflicts)
 	const overlay = "../../../manifests/overlays/full"

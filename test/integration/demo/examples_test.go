@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -27,6 +28,7 @@ import (
 // TestExamples_WorkAsDocumented runs the commands in the comments of the files in examples/, and
 // compares their output with those comments. Meanwhile, the example program watches the checkpoints.
 func TestExamples_WorkAsDocumented(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	program := filepath.Join(t.TempDir(), "watch-checkpoints")
 	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-w", "-o", program, "../../../"+docs.ExampleProgram)
 	if _, err := owncluster.Output(build); err != nil {

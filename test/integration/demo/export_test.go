@@ -21,6 +21,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -110,6 +111,7 @@ func decodeViews(list string) (map[string]any, error) {
 }
 
 func TestExport_ReportsTamperedFile(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	file := exportMatchingAPI(t)
 	found := mustNewest(t)
 	tests := []struct {

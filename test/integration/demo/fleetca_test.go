@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // TestFleetCA_ManualRotationNeedsNoRestart replaces the fleet's CA with the command in
 // docs/tasks/keys.md. Controllers and agents must both get new certificates, and changes must reach
 // every proxy again, without any restart.
 func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	bundle := func(ctx context.Context, secret string) (string, error) {
 		return tryKube(ctx, "-n", fleet, "get", "secret", secret, "-o", `jsonpath={.data.ca\.crt}`)
 	}

@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -38,6 +39,7 @@ const (
 // send each request to any endpoint, but clients must see one consistent server through restarts
 // and failures.
 func TestHighAvailability_ReplicasActAsOneServer(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	enableHighAvailability(t)
 	t.Run("the server may only write its Lease and EndpointSlice", checkWritePermissions)
 	t.Run("kubectl watches do not fail", checkManyWatches)

@@ -12,6 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // TestIngressStatus_OwnerSeesAddressAndProblems creates four broken Ingresses and checks that
@@ -19,6 +21,7 @@ import (
 //
 // See jcmoraisjr/haproxy-ingress#1406 and argoproj/argo-cd#14607.
 func TestIngressStatus_OwnerSeesAddressAndProblems(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	const tenant = "owner"
 	kube(t, "create", "namespace", tenant)
 	defer kube(t, "delete", "namespace", tenant)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -48,6 +49,7 @@ var mayFailAtFirst = regexp.MustCompile(` (retained (status|check)|get (retained
 // docs/tasks/install.md, runs the commands of all other documents against it, and uninstalls it in both
 // documented ways.
 func TestInstall_DocumentedCommandsWork(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	onOwnCluster(t)
 	dir := copyManifests(t)
 	ran := map[string]bool{}

@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -136,6 +137,7 @@ func (m *podMonitor) scrape(t *testing.T) map[string]string {
 // TestMetrics_ContainNoPrivateKeys scrapes the API server, the controllers, the issuers, the
 // agents and HAProxy through the shipped PodMonitors, and searches the responses for private keys.
 func TestMetrics_ContainNoPrivateKeys(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	crds := strings.Join(owncluster.ThirdPartyCRDs(t), ",")
 	kube(t, "apply", "--server-side", "-f", crds)
 	defer kube(t, "delete", "-f", crds)

@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // TestInstall_IntoAnotherNamespace follows docs/tasks/install.md and docs/tasks/gateway-api.md with a namespace other than edge.
 func TestInstall_IntoAnotherNamespace(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	const namespace = "ingress"
 	onOwnCluster(t)
 	dir := copyManifests(t)

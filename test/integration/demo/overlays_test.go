@@ -14,6 +14,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -62,6 +63,7 @@ func checkKeyRotationPolicies(t *testing.T, objects []string) {
 // unchanged, with the optional components, and with cert-manager in place of our issuer. No
 // overlay may contain an APIService, which must only be created once the server runs.
 func TestOverlays_AreAcceptedAndHaveNoAPIService(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	crds := strings.Join(owncluster.ThirdPartyCRDs(t), ",")
 	kube(t, "apply", "--server-side", "-f", crds)
 	defer kube(t, "delete", "-f", crds)
@@ -112,6 +114,7 @@ func checkAccepted(t *testing.T, objects []string) {
 // that could modify a HAPTIC installation. With the without-secrets component it must not grant
 // access to Secrets either.
 func TestAuditOnlyOverlay_GrantsOnlyReads(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	without := writeKustomization(t, []string{"overlays/audit-only"}, []string{"components/without-secrets"})
 	for dir, secrets := range map[string]bool{"../../../manifests/overlays/audit-only": true, without: false} {
 		objects := buildOverlay(t, dir)
@@ -146,6 +149,7 @@ func TestAuditOnlyOverlay_GrantsOnlyReads(t *testing.T) {
 // TestIssuerRoles_GrantOnlyNamedObjects checks that the issuers' roles are restricted by
 // resourceNames. The issuers store CA keys in namespaces that contain other Secrets.
 func TestIssuerRoles_GrantOnlyNamedObjects(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	found := 0
 	for _, object := range buildOverlay(t, "../../../manifests/overlays/demo") {
 		var role rbacv1.Role
@@ -172,6 +176,7 @@ func TestIssuerRoles_GrantOnlyNamedObjects(t *testing.T) {
 // TestManifests_DoNotJoinPodIPAndPort checks that no manifest contains "$(POD_IP):port", which is
 // not a valid address if the pod IP is IPv6. The binaries must join host and port themselves.
 func TestManifests_DoNotJoinPodIPAndPort(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	err := filepath.WalkDir("../../../manifests", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err

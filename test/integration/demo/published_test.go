@@ -14,12 +14,14 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // TestPublished_ReportsTamperingButNotChurn follows every version of the DeploymentIntent with a
 // watch, so it also sees a condition that is False only for a moment.
 func TestPublished_ReportsTamperingButNotChurn(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	eventually(t, "earlier changes are retained", recoverable)
 	next := watchIntent(t)
 	await := func(status metav1.ConditionStatus) *views.DeploymentIntentStatus {

@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/util/cert"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -46,6 +47,7 @@ const secretFilesPatch = `[{"op":"add","path":"/spec/versions/0/schema/openAPIV3
 // compares the aggregated API's views with the plugin's offline result for the same file. It
 // writes directly to etcd, because the API does not let clients set UIDs.
 func TestHAPTICReleases_APIMatchesPlugin(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	onClusterWithHAPTIC(t, "create", "--field-manager=helm")
 	kube(t, "patch", "crd", "haproxycfgs.haproxy-haptic.org", "--type=json", "-p", secretFilesPatch)
 	kube(t, "create", "namespace", hapticNamespace)

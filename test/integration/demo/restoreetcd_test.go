@@ -15,12 +15,14 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // TestRestore_EtcdSnapshot restores etcd from a snapshot while our API server, the controllers and
 // the agents keep running. All of them must converge on the restored state.
 func TestRestore_EtcdSnapshot(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	command := docs.Find(t, func(c docs.Command) bool { return strings.HasPrefix(c.Text, "etcdutl ") })[0].Text
 	plain, _, _ := strings.Cut(command, " --bump-revision")
 	for _, tc := range []struct {

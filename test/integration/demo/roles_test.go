@@ -26,6 +26,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -194,6 +195,7 @@ func roleCommands(t *testing.T) []roleCommand {
 // TestRoles_AllowOnlyTheirReadsAndRevealNoKeys runs each command under each role, in the namespace
 // of the binding and in another one.
 func TestRoles_AllowOnlyTheirReadsAndRevealNoKeys(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	commands := roleCommands(t)
 	fragments := keyFragments(t)
 	hasKey := func(text string) bool {
@@ -264,6 +266,7 @@ func wantOnlyReads(t *testing.T, user, namespace string) {
 }
 
 func TestPlugin_UnservedNamespaceIsUnknown(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	viewer := bindRole(t, viewerRole, web)
 	auditor := bindRole(t, auditorRole, web)
 	for _, tc := range []struct {

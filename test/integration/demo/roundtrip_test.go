@@ -22,6 +22,7 @@ import (
 	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 	"github.com/holdfast-project/holdfast/test/framework/publishtest"
 )
@@ -37,6 +38,7 @@ const (
 // verifies the checkpoint through the API and offline. The demo's template covers only three
 // families.
 func TestRoundTrip_EveryFileFamilyVerifies(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	template, clients := createTemplate(t)
 	o := outputWithEveryFamily(t)
 	intent := fencing.Intent{UID: string(template.UID), Epoch: 1, PlanID: o.Plan.ID, Checksum: o.Checksum()}

@@ -6,6 +6,8 @@ import (
 	"context"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestRBAC_UserWithoutPermissionsIsForbidden(t *testing.T) {
@@ -62,6 +64,7 @@ func TestAuthentication_IgnoresForgedIdentityHeaders(t *testing.T) {
 }
 
 func TestViewsEventsAndLogs_ContainNoPrivateKeys(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	_, itsPack := demoCertificate(t, mustNewest(t))
 	key := kube(t, "-n", web, "get", "secret", "web-tls", "-o", `go-template={{index .data "tls.key" | base64decode}}`)
 	body := strings.Join(strings.Split(key, "\n")[1:3], "")

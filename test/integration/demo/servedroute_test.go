@@ -12,12 +12,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // TestServedRoute_AnswersDevelopersAndAuditors asks each question with one command. The developer has only the role
 // view in one namespace.
 func TestServedRoute_AnswersDevelopersAndAuditors(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	const (
 		developer = "it-developer"
 		prefix    = "nginx.ingress.kubernetes.io/"

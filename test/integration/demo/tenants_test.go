@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -29,6 +30,7 @@ const (
 )
 
 func TestTenantIsolation_UnusualCertificateIsServed(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	s := newTenants(t, "unusual")
 	defer s.cleanUp(t)
 	for description, pair := range unusualCertificates(t) {
@@ -51,6 +53,7 @@ func TestTenantIsolation_UnusualCertificateIsServed(t *testing.T) {
 //
 // See openshift/origin#16359, haproxy/haproxy#2152 and kubernetes/ingress-nginx#4811.
 func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	s := newTenants(t, "many")
 	// A new route waits 10 s for the search. Its own check then shares the CPU with the search.
 	s.routeLimit = 2 * routeLimit
@@ -77,6 +80,7 @@ func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 //
 // See netscaler/netscaler-k8s-ingress-controller#410.
 func TestTenantIsolation_RoutesTooLargeTogether(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	s := newTenants(t, "huge")
 	defer s.cleanUp(t)
 	s.create(t, s.tenant, largePair.objects("large")...)

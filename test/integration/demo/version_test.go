@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -16,6 +17,7 @@ var binaries = []string{"holdfast-agent", "holdfast-apiserver", "holdfast-auth",
 
 // TestBinaries_AreStaticallyLinked matters because most of our images contain only the binary.
 func TestBinaries_AreStaticallyLinked(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	for _, name := range binaries {
 		file, err := elf.Open(owncluster.Binary(name))
 		if err != nil {
@@ -31,6 +33,7 @@ func TestBinaries_AreStaticallyLinked(t *testing.T) {
 // TestBinaries_ReportSameVersion checks --version, which bug reports depend on. The binaries are
 // built together, so their versions must be equal.
 func TestBinaries_ReportSameVersion(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	versions := map[string]string{}
 	for _, name := range binaries {
 		out, err := owncluster.Command(t.Context(), name, "--version").Output()

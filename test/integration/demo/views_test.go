@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -23,6 +24,7 @@ import (
 const verdictLimit = 10 * time.Second
 
 func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	found := mustNewest(t)
 	var list views.DeploymentIntentList
 	if err := json.Unmarshal([]byte(kube(t, "get", "deploymentintents", "-A", "-o", "json")), &list); err != nil {
@@ -48,6 +50,7 @@ func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
 
 // See kubernetes-retired/service-catalog#711.
 func TestViews_DescribeAndReportShowDamageAndRepair(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	found := mustNewest(t)
 	auditor := bindRole(t, auditorRole, fleet)
 	file := artifactOf(t, found, "Map")
@@ -81,6 +84,7 @@ func TestViews_DescribeAndReportShowDamageAndRepair(t *testing.T) {
 }
 
 func TestViews_ExplainDescribesEveryField(t *testing.T) {
+	effort.Require(t, effort.Nightly)
 	for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedroutes"} {
 		for _, path := range []string{resource, resource + ".status"} {
 			out := kube(t, "explain", path, "--recursive=false", "--api-version=retained.haproxy-haptic.org/v1alpha1")
