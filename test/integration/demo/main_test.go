@@ -32,6 +32,9 @@ func TestMain(m *testing.M) {
 // runAll starts the demo, runs the tests, and checks that stopping the demo leaves nothing behind.
 // It starts the demo twice to check that starting is idempotent.
 func runAll(m *testing.M) (int, error) {
+	if os.Getenv(exportFileEnv) != "" { // this is the subprocess of a test
+		return m.Run(), nil
+	}
 	bin := os.Getenv("HOLDFAST_BIN")
 	if bin == "" {
 		return 0, errors.New("HOLDFAST_BIN is not set: run make test-integration")

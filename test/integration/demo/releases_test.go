@@ -74,7 +74,7 @@ func TestHAPTICReleases_APIMatchesPlugin(t *testing.T) {
 				t.Fatal(err)
 			}
 			want := viewStatuses(t, out)
-			if out, err := cluster(t.Context(), "exec", "--", "env", exportFileEnv+"="+file, os.Args[0], "-test.run=^TestHelperWriteToEtcd$", "-demo=false").CombinedOutput(); err != nil {
+			if out, err := cluster(t.Context(), "exec", "--", "env", exportFileEnv+"="+file, os.Args[0], "-test.run=^TestHelperWriteToEtcd$").CombinedOutput(); err != nil {
 				t.Fatalf("writing the export to etcd: %v: %s", err, out)
 			}
 			eventually(t, "the API's views match the plugin's", func(ctx context.Context) error {
