@@ -7,6 +7,7 @@
 //	fleets/delta.yaml.gz    that fleet with one more Ingress, which no checkpoint has yet
 //	fleets/gateway.yaml.gz  that fleet with every kind of the Gateway API
 //	fleets/pinned.yaml.gz   that fleet after a rollback, which undid the deletion of an Ingress
+//	fleets/refused.yaml.gz  that fleet with an Ingress that was refused a host whose owner has left; since 0.2.0
 //	fleets/strict.yaml.gz   that fleet in strict mode
 //	log.yaml                the change log of all those steps, with its content and its signing key
 //	export.tar.gz           an attested export of the pinned checkpoint

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -140,5 +141,29 @@ func TestUpgrade_KeepsHeldEditAndOwners(t *testing.T) {
 				})
 			})
 		}
+	})
+}
+
+// No object has left.example any more, so a new fleet would give it to the Ingress of blog.
+func TestUpgrade_KeepsRefusalOfFreeHost(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, release string) {
+		if filepath.Base(release) == "v0.1.0" {
+			t.Skip("that release stored no refusals")
+		}
+
+		objects := readFleet(t, release, "refused")
+		expectVerified(t, verifyBackup(t, objects))
+		upgrade(t, objects, controller.Options{}, func(c *cluster) {
+			must(c.t, c.core.NetworkingV1().Ingresses("shop").Delete(c.t.Context(), "opened", metav1.DeleteOptions{}))
+			pass(time.Minute)
+
+			routes := routesOf(c.t, c.verify())
+			if _, isServed := routes["shop/opened"]; isServed {
+				c.t.Fatal("the controller did not deploy a deletion")
+			}
+			if diff := cmp.Diff([]string{"stranger.example / -> web:80", "left.example / -> "}, routes["blog/refused"].Paths); diff != "" {
+				c.t.Errorf("paths of the refused Ingress (-want +got):\n%s", diff)
+			}
+		})
 	})
 }

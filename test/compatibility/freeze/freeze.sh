@@ -44,6 +44,8 @@ intent() { kube -n edge get lease edge-retained-state -o jsonpath='{.metadata.an
 # is_settled reports whether the proxy runs the intended output, and a checkpoint has replaced its delta.
 is_settled() { ! prints '"delta":' intent && kube -n edge wait --for=condition=Ready --timeout=1s deploymentintents --all; }
 
+lacks_host() { prints shop.example plugin routes -o json && ! prints "$1" plugin routes -o json; }
+
 # settle waits until a checkpoint has a text, and the change log has had time to record it.
 settle() {
 	await prints "$1" plugin "${@:2}"
@@ -157,6 +159,18 @@ mkdir "$out/agent"
 kube -n edge exec deployment/proxy -c haproxy -- cat /var/lib/holdfast/journal.json >"$out/agent/journal.json"
 
 plugin resume --yes
+
+# The owner of a host leaves. Only the stored refusal then keeps the host from the Ingress that asked for it earlier.
+kube -n shop create ingress left --class=holdfast --rule='left.example/*=web:80' --rule='owner.example/*=web:80'
+settle owner.example routes -o json
+kube -n blog create ingress refused --class=holdfast --rule='left.example/*=web:80' --rule='stranger.example/*=web:80'
+settle stranger.example routes -o json
+kube -n shop delete ingress left
+await lacks_host owner.example
+settle stranger.example routes -o json
+save refused
+kube -n blog delete ingress refused
+
 kube -n shop patch ingress held --type=json -p '[{"op": "replace", "path": "/spec/rules/0/http/paths/0/backend/service/name", "value": "web"}]'
 patch_template '{"spec": {"recovery": {"strict": true}}}'
 settle 10.244.0.250 config
