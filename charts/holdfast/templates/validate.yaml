@@ -33,7 +33,7 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- if and $lacksMetricsFrom .Values.monitoring.enabled }}
 {{- fail (print "monitoring.enabled: nobody may read the proxies' metrics; " $metricsAdvice) }}
 {{- end }}
-{{- /* --reuse-values keeps this default of 0.1.0. */}}
+{{- /* --reuse-values carries this former default through every release in which no policy selects the proxies. */}}
 {{- $anyPrometheus := fromYaml "{namespaceSelector: {}, podSelector: {matchLabels: {app.kubernetes.io/name: prometheus}}}" }}
 {{- if and $policySelectsProxies (has $anyPrometheus ($peers.metricsFrom | default list)) }}
 {{- fail (print "any tenant could label a pod as prometheus, and read the metrics of all tenants; " $metricsAdvice ", or to []") }}
