@@ -31,6 +31,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/util/apiversions"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -348,7 +349,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 	var justListed atomic.Bool
 	return &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			list, err := client().List(ctx, withSelectors(options))
+			list, err := client().List(ctx, typedinformer.Consistent(withSelectors(options)))
 			if err == nil {
 				err = list.EachListItem(w.defaultsRemover(ctx))
 			}
