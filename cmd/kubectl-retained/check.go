@@ -17,6 +17,10 @@ serves the namespace and its fleet's routes, and that you have permission to
 list checkpoints. Each problem is printed on one line with a suggested fix. This
 command requires no RBAC permissions.
 
+It also names the value to set if a node has no IPv6, or if the kubelet has the
+API server's port. If you may list Services, it warns of one that hides the
+clients' addresses from the proxies. A warning does not change the exit code.
+
 Exit codes:
   0  all checks passed
   1  at least one check failed
@@ -47,7 +51,16 @@ func newCheckCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return o.runChecks(ctx, func(ctx context.Context) ([]string, error) { return check.Run(ctx, cluster) }, timeout)
+
+			err = o.runChecks(ctx, func(ctx context.Context) ([]string, error) { return check.Run(ctx, cluster) }, timeout)
+			if err != nil {
+				return err
+			}
+
+			for _, warning := range check.Warnings(ctx, cluster) {
+				fmt.Fprintln(o.ErrOut, "Warning:", warning)
+			}
+			return nil
 		},
 	}
 	flags := cmd.Flags()

@@ -46,6 +46,29 @@ func TestCheck_RetriesErrorsUntilTimeout(t *testing.T) {
 	}
 }
 
+func TestCheck_WarnsOfClusterPolicyAndPasses(t *testing.T) {
+	t.Setenv("KUBECONFIG", os.DevNull)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/selfsubjectaccessreviews"):
+			fmt.Fprint(w, `{"kind":"SelfSubjectAccessReview","apiVersion":"authorization.k8s.io/v1","status":{"allowed":true}}`)
+		case strings.HasSuffix(r.URL.Path, "/namespaces/edge/services"):
+			fmt.Fprint(w, `{"items":[{"metadata":{"namespace":"edge","name":"proxy"},
+				"spec":{"selector":{"app.kubernetes.io/name":"holdfast-proxy"},"externalTrafficPolicy":"Cluster"}}]}`)
+		default:
+			fmt.Fprint(w, `{}`)
+		}
+	}))
+	defer server.Close()
+
+	code, out, errOut := runPlugin(t, "", "kubectl-retained", "check", "--server", server.URL, "-n", "edge")
+
+	if want := "Warning: the Service edge/proxy has externalTrafficPolicy Cluster"; code != 0 || !strings.Contains(errOut, want) {
+		t.Errorf("exit code %d, want 0 and %q:\n%s%s", code, want, out, errOut)
+	}
+}
+
 func TestHints_SayWhenNamespaceComesFromKubeconfig(t *testing.T) {
 	t.Setenv("KUBECONFIG", os.DevNull)
 	const hint = "comes from your kubeconfig, so you probably need -n"

@@ -35,7 +35,7 @@ maybe mean must no not of on one only or so t s than that the this to use was wh
 address after alert already allow allowed argument before calling certificate character code configuration directive directives entry
 error errors exceeds expected expects fail failed file files found haproxy invalid key keyword limit line list load map missing more
 name open outside output parsing position private read rejected reload required run section socket stage supports unable unexpected
-unknown unsafe valid validation value warning
+unknown unsafe valid validation value warning family supported
 acl backend bind ca-file check crt crt-list default-path config defaults errorfile frontend global http http-request http-response
 listen lua-load option proxy server ssl tcp timeout use_backend --allow-unsafe-directives 192.0.2.0/24
 nbproc reqadd reqallow reqdel reqdeny reqiallow reqidel reqideny reqirep reqrep rspadd rspdel rspidel rspirep rsprep program`

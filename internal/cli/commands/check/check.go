@@ -37,6 +37,7 @@ var (
 
 // Run verifies that the aggregated API is installed, reachable, permitted for this user and up
 // to date, and that it serves the namespace and its fleet's routes.
+// It also finds pods that cannot listen on their default addresses.
 // It returns one line for each problem, with a suggested fix.
 // It requires no RBAC permissions, but gives more detail to users who can read the APIService.
 // It returns an error if the cluster cannot be queried.
@@ -63,6 +64,13 @@ func Run(ctx context.Context, c *source.Cluster) (problems []string, err error) 
 			"install Holdfast; if it is installed, "+advise(ctx, c, describeAPIServer))
 	case !reachable:
 		add("not reachable", unavailableReason(ctx, c, err), advise(ctx, c, describeAPIServer))
+	}
+
+	if len(problems) > 0 {
+		if pod := podOnKubeletPort(ctx, c); pod != "" {
+			add("not listening", "the pod "+pod+" shares its address with the kubelet, which has port 10250",
+				"set the chart value apiserver.containerPort to another port, such as 10251")
+		}
 	}
 
 	permitted, err := c.IsPermitted(ctx, source.Permission{
@@ -102,6 +110,12 @@ func Run(ctx context.Context, c *source.Cluster) (problems []string, err error) 
 		add("not current", err.Error(), advise(ctx, c, apiServerLogs))
 	case unlisted != "":
 		add("not served", unlisted, "ask an administrator to add them to that flag (the chart value apiserver.servedRoutes.fleets)")
+	}
+
+	if err == nil {
+		for _, pod := range proxiesWithoutIPv6(ctx, c) {
+			add("not listening", "the node of the proxy "+pod+" has no IPv6", "set spec.ingress.listeners.addresses to [0.0.0.0]")
+		}
 	}
 	return problems, nil
 }
