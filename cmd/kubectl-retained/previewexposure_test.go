@@ -181,6 +181,41 @@ func TestPreview_ValuesAdmitTrustedPeersOfProxyProtocol(t *testing.T) {
 	}
 }
 
+func TestPreview_ValuesSetTrafficPolicyThatHelmRequires(t *testing.T) {
+	const (
+		copied   = "externalTrafficPolicy: Cluster"
+		asked    = "until you set proxy.service.externalTrafficPolicy"
+		trusting = "enable-real-ip: 'true', proxy-real-ip-cidr: 10.0.0.0/8"
+	)
+	plain := nginxBalancer("lb", "", "")
+	for name, tc := range map[string]struct{ objects, given, want string }{
+		"PROXY protocol":     {objects: nginxConfigMap("use-proxy-protocol: 'true'") + plain, want: copied},
+		"trusted proxies":    {objects: plain, given: "spec: {ingress: {listeners: {trustedProxies: [10.0.0.0/8]}}}", want: copied},
+		"Local":              {objects: nginxConfigMap(trusting) + nginxBalancer("lb", "", "externalTrafficPolicy: Local"), want: "externalTrafficPolicy: Local"},
+		"no Service":         {objects: nginxConfigMap(trusting), want: asked},
+		"unknown annotation": {objects: nginxConfigMap("use-proxy-protocol: 'true'") + nginxBalancer("lb", "a.example/b: c", ""), want: asked},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, values := previewWithValues(t, tc.objects, tc.given, "-o", "values")
+
+			clitest.WantText(t, values, tc.want)
+			if warns := strings.Contains(values, "clients can appear as nodes"); warns != (tc.want == copied) {
+				t.Errorf("the values warn of Cluster: %t\n%s", warns, values)
+			}
+		})
+	}
+}
+
+func TestPreview_ValuesWaitUntilAWSHasRegisteredPods(t *testing.T) {
+	for annotation, want := range map[string]bool{"nlb-target-type: ip": true, "type: nlb-ip": true, "nlb-target-type: instance": false} {
+		_, values := previewWithValues(t, nginxBalancer("lb", betaPrefix+"aws-load-balancer-"+annotation, ""), "", "-o", "values")
+
+		if got := strings.Contains(values, "namespaceLabels:\n  elbv2.k8s.aws/pod-readiness-gate-inject: enabled"); got != want {
+			t.Errorf("%s: want the readiness gate: %t\n%s", annotation, want, values)
+		}
+	}
+}
+
 func TestPreview_ValuesCarrySettingsOfLoadBalancer(t *testing.T) {
 	proxied := nginxConfigMap("use-proxy-protocol: 'true'")
 	balancer := func(annotations, spec string) string { return nginxBalancer("lb", annotations, spec) }

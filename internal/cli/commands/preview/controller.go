@@ -158,6 +158,7 @@ func (p *preview) compareController() {
 	}
 
 	p.requireTrafficFrom()
+	p.requireTrafficPolicy()
 	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool {
 		return c.Data["global-auth-url"] != ""
 	}))

@@ -45,11 +45,7 @@ func (p *preview) compareExposure() {
 
 	// Most load balancers are public by default, so the values ask for one only if they have settings for it.
 	if len(p.lackedBy(ProxyService{}, loadBalancer{ProxyService: printed, spec: &corev1.ServiceSpec{}})) > 0 {
-		p.report.ProxyService = &printed
-		if !printed.isRestricted() {
-			p.report.Omissions = append(p.report.Omissions,
-				"Note: proxy.service admits all clients; if something else restricts the load balancer of ingress-nginx, such as a firewall or a label of its Service, copy that too")
-		}
+		p.printService(printed)
 	}
 
 	// If the ConfigMap was found, its key use-proxy-protocol decides.
@@ -60,6 +56,45 @@ func (p *preview) compareExposure() {
 			p.addGlobal(newFinding(Differs, findingSetting, message, installValues).about("use-proxy-protocol"))
 		}
 	}
+}
+
+// printService adds proxy.service to the printed values.
+func (p *preview) printService(s ProxyService) {
+	p.report.ProxyService = &s
+	if !s.isRestricted() {
+		p.report.Omissions = append(p.report.Omissions,
+			"Note: proxy.service admits all clients; if something else restricts the load balancer of ingress-nginx, such as a firewall or a label of its Service, copy that too")
+	}
+	if s.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyCluster {
+		p.report.Omissions = append(p.report.Omissions,
+			"Note: the traffic policy is Cluster, as for ingress-nginx, so clients can appear as nodes and pass allow lists for private networks; Local preserves their addresses")
+	}
+	if s.registersPodsWithAWS() {
+		p.report.Omissions = append(p.report.Omissions,
+			"Note: namespaceLabels makes each rollout wait until AWS has registered the new proxies, so pass --timeout 20m to Helm")
+	}
+}
+
+// requireTrafficPolicy completes values with a setting for which the chart has no default externalTrafficPolicy. It must be
+// called after the ConfigMap has been translated.
+func (p *preview) requireTrafficPolicy() {
+	listeners := p.report.Values.Listeners
+	needsPolicy := listeners.ProxyProtocol || len(listeners.TrustedProxies) > 0 || p.options.Listeners.ProxyProtocol || trustsProxies(&p.options)
+	if !needsPolicy || p.report.ProxyService != nil {
+		return
+	}
+
+	// A setting that the values cannot carry may be the one that keeps the load balancer private.
+	balancers := p.in.loadBalancers(p.options.Classes())
+	if len(balancers) == 1 && balancers[0].isOnNodes() {
+		if printed := valuesFor(balancers); len(p.lackedBy(printed, balancers[0])) == 0 {
+			p.printService(printed)
+			return
+		}
+	}
+
+	p.report.Omissions = append(p.report.Omissions,
+		"Note: with these listeners, Helm refuses a load balancer until you set proxy.service.externalTrafficPolicy; Local preserves the clients' addresses")
 }
 
 // compareBalancer reports the restrictions of a load balancer in one finding, and each other setting in its own.
@@ -152,7 +187,7 @@ func valuesFor(balancers []loadBalancer) ProxyService {
 	values.Type = first.Type
 	maps.Copy(values.Annotations, first.proxyProtocolAnnotations())
 
-	// The chart defaults to Local, unlike Kubernetes, and refuses a policy for the type ClusterIP.
+	// The chart defaults to Local or requires a choice, unlike Kubernetes, and refuses a policy for the type ClusterIP.
 	if first.isOnNodes() {
 		values.ExternalTrafficPolicy = cmp.Or(first.ExternalTrafficPolicy, corev1.ServiceExternalTrafficPolicyCluster)
 	}

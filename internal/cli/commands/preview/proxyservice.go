@@ -28,6 +28,9 @@ type ProxyService struct {
 const (
 	annotationAWSType   = "service.beta.kubernetes.io/aws-load-balancer-type"
 	annotationAWSScheme = "service.beta.kubernetes.io/aws-load-balancer-scheme"
+	annotationAWSTarget = "service.beta.kubernetes.io/aws-load-balancer-nlb-target-type"
+	// labelAWSReadinessGate makes the pods of a namespace Ready only once their load balancer has registered them.
+	labelAWSReadinessGate = "elbv2.k8s.aws/pod-readiness-gate-inject"
 )
 
 // The cloud providers use the same few words, so these expressions also cover providers that nobody has listed.
@@ -84,6 +87,11 @@ func (s ProxyService) sendsProxyProtocol() bool {
 		value = strings.ToLower(value)
 		return value != "" && value != "none" && !slices.Contains(off, value) && !strings.Contains(value, "v2.enabled=false")
 	})
+}
+
+// registersPodsWithAWS reports whether the load balancer's targets are pods, which takes minutes for each new one.
+func (s ProxyService) registersPodsWithAWS() bool {
+	return s.Annotations[annotationAWSTarget] == "ip" || s.Annotations[annotationAWSType] == "nlb-ip"
 }
 
 func (s ProxyService) isDualStack() bool {

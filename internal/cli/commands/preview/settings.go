@@ -87,6 +87,9 @@ func (r *MigrationReport) chartValues() ([]byte, error) {
 	values := map[string]any{"spec": map[string]any{"ingress": r.Values}}
 	if r.ProxyService != nil {
 		values["proxy"] = map[string]any{"service": r.ProxyService}
+		if r.ProxyService.registersPodsWithAWS() {
+			values["namespaceLabels"] = map[string]string{labelAWSReadinessGate: "enabled"}
+		}
 	}
 	if r.TrafficFrom != nil {
 		values["networkPolicy"] = map[string]any{"trafficFrom": r.TrafficFrom}
