@@ -65,6 +65,7 @@ nav:
     - docs/tasks/routing.md
     - docs/tasks/gateway-api.md
   - Operate it:
+    - docs/tasks/emergency.md
     - docs/tasks/roll-back.md
     - docs/tasks/monitoring.md
     - docs/tasks/overload.md

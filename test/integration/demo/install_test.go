@@ -27,6 +27,9 @@ func testedElsewhere(c docs.Command) bool {
 	case "Serve it from both fleets", "Remove it from the old fleet":
 		return true // the platform benchmark in test/bench
 	}
+	if c.Document == emergencyPage {
+		return true // TestEmergency_DocumentedCommandsWork
+	}
 	if usesChangeLog(c) {
 		return true // TestChangeLog_AnswersAnAuditor
 	}
