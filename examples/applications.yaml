@@ -57,6 +57,8 @@ spec:
     metadata:
       labels: {app: examples}
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       automountServiceAccountToken: false
       containers:
       - name: server

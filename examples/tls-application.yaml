@@ -30,6 +30,8 @@ spec:
     metadata:
       labels: {app: vault}
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       automountServiceAccountToken: false
       containers:
       - name: server

@@ -6,6 +6,10 @@ mode: full
 # namespaces that get a fleet (default `[edge]`). Missing fleet namespaces are created.
 namespaces: null
 
+# Labels of the fleets' namespaces, such as the one that makes a load balancer inject a readiness gate.
+# The setup Job also adds them to an existing namespace, and never removes one.
+namespaceLabels: {}
+
 # The `spec` of each fleet's HAProxyTemplateConfig, such as `{ingress: {tls: {hsts: max-age=31536000}}}`.
 # `kubectl explain haproxytemplateconfig.spec.ingress` describes the settings. The chart adds the
 # classes that it creates, and the pods' ports. Requires `ingress.enabled`.
@@ -92,9 +96,9 @@ proxy:
     annotations: {}
     # Additional labels of the Service.
     labels: {}
-    # `Local` preserves the client's address. It requires `externalIPs`, or the type `LoadBalancer`
-    # or `NodePort`. A `LoadBalancer` defaults to `Local`, unless `spec.ingress.listeners` has
-    # `proxyProtocol` or `trustedProxies`.
+    # `Local` preserves the client's address, and `Cluster` replaces it with that of a node. A plain
+    # `LoadBalancer` defaults to `Local`. You must choose for a `NodePort`, for `externalIPs`, and for a
+    # `LoadBalancer` with `proxyProtocol` or `trustedProxies` in `spec.ingress.listeners`.
     externalTrafficPolicy: ""
     # The load balancer implementation.
     loadBalancerClass: ""
@@ -154,9 +158,10 @@ proxy:
     tag: ""
     digest: ""
     pullPolicy: ""
-  # Resource requests and limits.
+  # Resource requests and limits. The memory requests of all components fit 300 applications. For more,
+  # see `docs/tasks/capacity.md`.
   resources:
-    requests: {cpu: 100m, memory: 256Mi}
+    requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 2Gi}
   # The container's security context.
   containerSecurityContext:
@@ -181,7 +186,7 @@ proxy:
     seccompProfile: {type: RuntimeDefault}
   # The PriorityClass of the pods.
   priorityClassName: holdfast-fleet
-  # Node labels that the pods require.
+  # Node labels that the pods require, in addition to `kubernetes.io/os: linux`.
   nodeSelector: {}
   # Tolerations of the pods.
   tolerations: []
@@ -218,7 +223,7 @@ proxy:
       pullPolicy: ""
     # Resource requests and limits. The memory includes HAProxy's configuration files and certificates.
     resources:
-      requests: {cpu: 20m, memory: 192Mi}
+      requests: {cpu: 20m, memory: 64Mi}
       limits: {memory: 512Mi}
     # The container's security context.
     containerSecurityContext:
@@ -266,7 +271,7 @@ controller:
     pullPolicy: ""
   # Resource requests and limits. `GOMEMLIMIT` follows the memory limit.
   resources:
-    requests: {cpu: 100m, memory: 512Mi}
+    requests: {cpu: 100m, memory: 208Mi}
     limits: {memory: 1Gi}
   # The container's security context.
   containerSecurityContext:
@@ -291,7 +296,7 @@ controller:
     seccompProfile: {type: RuntimeDefault}
   # The PriorityClass of the pods.
   priorityClassName: holdfast-fleet
-  # Node labels that the pods require.
+  # Node labels that the pods require, in addition to `kubernetes.io/os: linux`.
   nodeSelector: {}
   # Tolerations of the pods.
   tolerations: []
@@ -326,7 +331,7 @@ recovery:
   enabled: true
   # Resource requests and limits. The limit must cover a checkpoint and its `haproxy -c`.
   resources:
-    requests: {cpu: 50m, memory: 256Mi}
+    requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 1Gi}
   # Affinity of the pod. The default is `controller.affinity`.
   affinity: null
@@ -378,7 +383,7 @@ apiserver:
     pullPolicy: ""
   # Resource requests and limits. `GOMEMLIMIT` follows the memory limit.
   resources:
-    requests: {cpu: 50m, memory: 128Mi}
+    requests: {cpu: 50m, memory: 96Mi}
     limits: {memory: 512Mi}
   # The container's security context.
   containerSecurityContext:
@@ -403,7 +408,7 @@ apiserver:
     seccompProfile: {type: RuntimeDefault}
   # The PriorityClass of the pods.
   priorityClassName: holdfast-apiserver
-  # Node labels that the pods require.
+  # Node labels that the pods require, in addition to `kubernetes.io/os: linux`.
   nodeSelector: {}
   # Tolerations of the pods.
   tolerations: []
@@ -465,7 +470,7 @@ issuer:
     seccompProfile: {type: RuntimeDefault}
   # The PriorityClass of the pods.
   priorityClassName: ""
-  # Node labels that the pods require.
+  # Node labels that the pods require, in addition to `kubernetes.io/os: linux`.
   nodeSelector: {}
   # Tolerations of the pods.
   tolerations: []
@@ -493,9 +498,10 @@ networkPolicy:
   # The peers that may connect to the proxies' HTTP and HTTPS ports. An empty list allows all.
   # Required with `spec.ingress.listeners.proxyProtocol`.
   trafficFrom: []
-  # The API server's egress rules. The default allows kube-apiserver's common ports and DNS.
+  # The API server's egress rules. The default allows DNS and kube-apiserver's common ports. While you keep
+  # that rule, Helm adds the port of this cluster's kube-apiserver, which `helm template` and Argo CD cannot see.
   apiserverEgress:
-  - ports: [{port: 443}, {port: 6443}, {port: 8443}, {port: 16443}]
+  - ports: [{port: 443}, {port: 2040}, {port: 6443}, {port: 8443}, {port: 16443}]
   - ports: [{port: 53, protocol: UDP}, {port: 53}]
 
 monitoring:

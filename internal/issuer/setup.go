@@ -157,13 +157,25 @@ func schemaRevision(crd metav1.Object) int {
 	return revision
 }
 
-// ensureNamespace creates a missing namespace, and never modifies an existing one.
+// ensureNamespace creates a missing namespace. It only adds the labels to an existing one, which another tool may manage.
 func ensureNamespace(ctx context.Context, client dynamic.Interface, namespace *unstructured.Unstructured) error {
-	_, err := client.Resource(namespaces).Get(ctx, namespace.GetName(), metav1.GetOptions{})
+	resource := client.Resource(namespaces)
+	_, err := resource.Get(ctx, namespace.GetName(), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		// Use apply, because RBAC can restrict it to one name, unlike create.
-		_, err = client.Resource(namespaces).Apply(ctx, namespace.GetName(), namespace, metav1.ApplyOptions{FieldManager: setupManager})
+		_, err = resource.Apply(ctx, namespace.GetName(), namespace, metav1.ApplyOptions{FieldManager: setupManager})
+		return err
 	}
+	if err != nil || len(namespace.GetLabels()) == 0 {
+		return err
+	}
+
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"labels": namespace.GetLabels()}})
+	if err != nil {
+		return err
+	}
+
+	_, err = resource.Patch(ctx, namespace.GetName(), types.MergePatchType, patch, metav1.PatchOptions{FieldManager: setupManager})
 	return err
 }
 

@@ -86,6 +86,26 @@ metadata: {name: crd}
 	}
 }
 
+func TestSetup_AddsOnlyLabelsToExistingNamespace(t *testing.T) {
+	namespaceWith := func(labels map[string]any) *unstructured.Unstructured {
+		return &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": "Namespace", "metadata": map[string]any{"name": "edge", "labels": labels}}}
+	}
+	client := dynamicfake.NewSimpleDynamicClient(runtime.NewScheme(), namespaceWith(map[string]any{"team": "a", "gate": "disabled"}))
+
+	const stream = "{apiVersion: v1, kind: Namespace, metadata: {name: edge, labels: {gate: enabled}, annotations: {a: b}}}"
+	if err := applyAll(t.Context(), client, strings.NewReader(stream)); err != nil {
+		t.Fatal(err)
+	}
+
+	got, err := client.Tracker().Get(namespaces, "", "edge")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(namespaceWith(map[string]any{"team": "a", "gate": "enabled"}), got); diff != "" {
+		t.Errorf("namespace (-want +got):\n%s", diff)
+	}
+}
+
 func missingField(name string) error {
 	return apierrors.NewInvalid(schema.GroupKind{Kind: "HAProxyTemplateConfig"}, "edge", field.ErrorList{field.Required(field.NewPath("spec", name), "")})
 }

@@ -51,7 +51,7 @@ func TestManifests_TakeTheFleetsNamespaceFromOnePlace(t *testing.T) {
 	all := build("overlays/full") + build("examples")
 
 	// Only the template keeps its name.
-	templateName := regexp.MustCompile(`HOLDFAST_TEMPLATE\n +value: edge\n|HAProxyTemplateConfig\nmetadata:\n  name: edge\n`)
+	templateName := regexp.MustCompile(`HOLDFAST_TEMPLATE\n +value: edge\n|HAProxyTemplateConfig\nmetadata:\n(  .*\n)*?  name: edge\n`)
 	leftovers := regexp.MustCompile(`(?m)^.*((: |=)edge$|FLEET_NAMESPACE)`).FindAllString(templateName.ReplaceAllString(all, ""), -1)
 	if len(leftovers) > 0 {
 		t.Errorf("these lines do not follow the setting: %q", leftovers)

@@ -50,7 +50,8 @@
 
 {{- /* Prints an object that a deployment tool must not delete, because checkpoints depend on it. */}}
 {{- define "holdfast.kept" }}
-{{- merge . (dict "metadata" (dict "annotations" (dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false"))) | toYaml }}
+{{- $annotations := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" "kustomize.toolkit.fluxcd.io/prune" "disabled" }}
+{{- merge . (dict "metadata" (dict "annotations" $annotations)) | toYaml }}
 {{- end }}
 
 {{- /*

@@ -52,9 +52,8 @@ spec:
   {{- with $v.priorityClassName }}
   priorityClassName: {{ quote . }}
   {{- end }}
-  {{- with $v.nodeSelector }}
-  nodeSelector: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- /* This is no default in values.yaml, because --reuse-values would omit it. */}}
+  nodeSelector: {{- merge dict ($v.nodeSelector | default dict) (dict "kubernetes.io/os" "linux") | toYaml | nindent 4 }}
   {{- with concat (.tolerations | default list) ($v.tolerations | default list) }}
   tolerations: {{- toYaml . | nindent 2 }}
   {{- end }}

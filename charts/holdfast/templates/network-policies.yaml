@@ -1,3 +1,25 @@
+{{- /*
+The API server's egress rules, as JSON. A policy applies to the port behind the Service "kubernetes", which some
+clusters choose at random, so the default rule also gets the live port. A rule that the user has changed stays as it is.
+*/}}
+{{- define "holdfast.apiserverEgress" }}
+{{- $common := fromYamlArray "[{port: 443}, {port: 2040}, {port: 6443}, {port: 8443}, {port: 16443}]" }}
+{{- /* --reuse-values keeps the default of 0.2.0, which lacks 2040. */}}
+{{- $defaults := list (dict "ports" $common | toJson) (dict "ports" (without $common (index $common 1)) | toJson) }}
+{{- $rules := list }}
+{{- range $rule := .Values.networkPolicy.apiserverEgress }}
+{{- if has (toJson $rule) $defaults }}
+{{- $ports := $common }}
+{{- range (lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "kubernetes").ports }}
+{{- $ports = append $ports (dict "port" (float64 .port)) }}
+{{- end }}
+{{- $rule = dict "ports" (uniq $ports) }}
+{{- end }}
+{{- $rules = append $rules $rule }}
+{{- end }}
+{{- toJson $rules }}
+{{- end }}
+
 {{- $v := .Values.networkPolicy }}
 {{- $ports := include "holdfast.proxyPorts" . | fromJson }}
 {{- if include "holdfast.networkPolicies" . }}
@@ -17,7 +39,7 @@ spec:
   ingress:
   - ports:
     - port: https
-  egress: {{- toYaml $v.apiserverEgress | nindent 4 }}
+  egress: {{- include "holdfast.apiserverEgress" . | fromJsonArray | toYaml | nindent 4 }}
 {{- end }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---

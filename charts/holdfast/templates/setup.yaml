@@ -16,9 +16,16 @@ at a Deployment that was scaled by hand.
 {{ include "holdfast.kept" ($.Files.Get $path | fromYaml) }}
 {{- end }}
 {{- end }}
-{{- range without (include "holdfast.keptNamespaces" . | fromJsonArray) .Release.Namespace }}
+{{- range include "holdfast.keptNamespaces" . | fromJsonArray }}
+{{- $metadata := dict "name" . }}
+{{- if and $.Values.namespaceLabels (has . (include "holdfast.fleets" $ | fromJsonArray)) }}
+{{- $_ := set $metadata "labels" $.Values.namespaceLabels }}
+{{- end }}
+{{- /* The release's own namespace already exists, but may need the labels. */}}
+{{- if or $metadata.labels (ne . $.Release.Namespace) }}
 ---
-{{ include "holdfast.kept" (dict "apiVersion" "v1" "kind" "Namespace" "metadata" (dict "name" .)) }}
+{{ include "holdfast.kept" (dict "apiVersion" "v1" "kind" "Namespace" "metadata" $metadata) }}
+{{- end }}
 {{- end }}
 {{- end }}
 

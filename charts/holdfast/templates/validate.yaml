@@ -1,5 +1,6 @@
 {{- /* Checks that the schema cannot express. This file renders nothing.
-Only this file may use lookup: the cluster's state may refuse an operation, but must never change the manifest. */}}
+The cluster's state may refuse an operation here. The only part of the manifest that it changes is kube-apiserver's port
+in network-policies.yaml. */}}
 {{- $full := eq .Values.mode "full" }}
 {{- $apiserver := .Values.apiserver }}
 {{- $proxy := .Values.proxy }}
@@ -41,10 +42,20 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- if and $policySelectsProxies (include "holdfast.givenListeners" . | fromJson).proxyProtocol (not $peers.trafficFrom) }}
 {{- fail "with listeners.proxyProtocol, any pod could claim any client address; set networkPolicy.trafficFrom to the addresses of your load balancer, such as [{ipBlock: {cidr: 10.0.0.0/24}}]; 0.0.0.0/0 accepts the risk" }}
 {{- end }}
-{{- $choosesTrafficPolicy := and $full (eq $proxy.service.type "LoadBalancer") (not $proxy.service.externalTrafficPolicy) }}
-{{- $trafficPolicy := include "holdfast.externalTrafficPolicy" . | default "Cluster" }}
-{{- $trafficAdvice := "set proxy.service.externalTrafficPolicy to Local, which preserves the clients' addresses, or to Cluster, with which clients appear as nodes and pass allow lists for private networks" }}
-{{- if and $choosesTrafficPolicy (eq $trafficPolicy "Local") $peers.trafficFrom }}
+
+{{- /* Only a plain LoadBalancer has a default. Elsewhere, either policy could be wrong. */}}
+{{- $service := $proxy.service }}
+{{- $lacksTrafficPolicy := and $full (not $service.externalTrafficPolicy) }}
+{{- $defaultsToLocal := and $lacksTrafficPolicy (eq $service.type "LoadBalancer") }}
+{{- $trafficAdvice := "set proxy.service.externalTrafficPolicy to Local, which preserves the clients' addresses, but only nodes with a proxy accept connections; or to Cluster, with which all nodes do, but clients appear as nodes and pass allow lists for private networks" }}
+{{- $listeners := include "holdfast.givenListeners" . | fromJson }}
+{{- if and $lacksTrafficPolicy (not $defaultsToLocal) (or (eq $service.type "NodePort") $service.externalIPs) }}
+{{- fail (print "node ports and external IPs have no default traffic policy; " $trafficAdvice) }}
+{{- end }}
+{{- if and $defaultsToLocal (or $listeners.proxyProtocol $listeners.trustedProxies) }}
+{{- fail (print "a LoadBalancer with listeners.proxyProtocol or trustedProxies has no default traffic policy; " $trafficAdvice) }}
+{{- end }}
+{{- if and $defaultsToLocal $peers.trafficFrom }}
 {{- fail (print "a LoadBalancer defaults to Local, with which networkPolicy.trafficFrom must admit the clients themselves; " $trafficAdvice) }}
 {{- end }}
 
@@ -71,12 +82,11 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- fail (printf "the release in namespace %s monitors all fleets, but nobody may read the metrics of these proxies; %s" $apiserver.existingNamespace $metricsAdvice) }}
 {{- end }}
 
-{{- /* A change to Local can drop all clients, and a change to Cluster can open allow lists. */}}
-{{- if $choosesTrafficPolicy }}
+{{- /* A change to Local can drop all clients. */}}
+{{- if $defaultsToLocal }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
-{{- $live := lookup "v1" "Service" $namespace "proxy" | dig "spec" "externalTrafficPolicy" $trafficPolicy }}
-{{- if ne $live $trafficPolicy }}
-{{- fail (printf "the Service %s/proxy would change from %s to %s; %s" $namespace $live $trafficPolicy $trafficAdvice) }}
+{{- if eq (lookup "v1" "Service" $namespace "proxy" | dig "spec" "externalTrafficPolicy" "") "Cluster" }}
+{{- fail (printf "the Service %s/proxy would change from Cluster to Local; %s" $namespace $trafficAdvice) }}
 {{- end }}
 {{- end }}
 {{- end }}

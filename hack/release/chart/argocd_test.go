@@ -9,8 +9,6 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const argoSyncOptions = "argocd.argoproj.io/sync-options"
-
 func annotationsOf(object map[string]any) map[string]any {
 	annotations, _ := object["metadata"].(map[string]any)["annotations"].(map[string]any)
 	return annotations
@@ -26,12 +24,32 @@ func TestChart_HasNothingThatArgoCDIgnores(t *testing.T) {
 	}
 }
 
-func TestChart_ArgoCDKeepsWhatHelmKeeps(t *testing.T) {
-	for key, object := range render(t, "{namespaces: [a, b], setupJob: {enabled: false}}") {
-		annotations := annotationsOf(object)
-		want := holdsCheckpoints(key) || annotations["helm.sh/resource-policy"] == "keep"
-		if got := annotations[argoSyncOptions] == "Prune=false,Delete=false"; got != want {
-			t.Errorf("Argo CD keeps %s: %t, want %t", key, got, want)
+func TestGitOps_PrunesEverythingButCheckpointsAndLog(t *testing.T) {
+	for source, all := range map[string]objects{
+		"chart":      render(t, "{namespaces: [a, b], setupJob: {enabled: false}}"),
+		"full":       kustomize(t, "/overlays/full"),
+		"audit-only": kustomize(t, "/overlays/audit-only"),
+		"examples":   kustomize(t, "/examples"),
+	} {
+		delete(all, "Namespace//holdfast-system") // It holds only what an installation recreates.
+		for key, object := range all {
+			annotations := annotationsOf(object)
+			want := holdsCheckpoints(key) || annotations["helm.sh/resource-policy"] == "keep"
+			if got := annotations["argocd.argoproj.io/sync-options"] == "Prune=false,Delete=false"; got != want {
+				t.Errorf("%s: Argo CD keeps %s: %t, want %t", source, key, got, want)
+			}
+			if got := annotations["kustomize.toolkit.fluxcd.io/prune"] == "disabled"; got != want {
+				t.Errorf("%s: Flux keeps %s: %t, want %t", source, key, got, want)
+			}
+		}
+	}
+}
+
+// A ConfigMap's key has one value, so setting it would replace Argo CD's default exclusions.
+func TestGitOps_DocumentedSettingsKeepArgoCDExclusions(t *testing.T) {
+	for _, block := range yamlBlocks(t, "gitops.md") {
+		if strings.Contains(block, "resource.exclusions:") {
+			t.Errorf("this example sets resource.exclusions:\n%s", block)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestChart_ProxyPlacementAndPorts(t *testing.T) {
 			daemonSet + " spec.replicas":                  "null",
 			daemonSet + " spec.minReadySeconds":           "7",
 			daemonSet + " spec.updateStrategy":            "{rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}",
-			daemonSet + pod + "nodeSelector":              "{pool: a}",
+			daemonSet + pod + "nodeSelector":              "{pool: a, kubernetes.io/os: linux}",
 			daemonSet + pod + "tolerations":               "null",
 			daemonSet + pod + "topologySpreadConstraints": "null",
 			daemonSet + pod + "containers.1.name":         "agent",

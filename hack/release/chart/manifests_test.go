@@ -114,16 +114,13 @@ func withoutHash(text []byte) []byte {
 	return regexp.MustCompile(`(holdfast-apiserver-audit)-\w{10}`).ReplaceAll(text, []byte("$1"))
 }
 
-// dropHelmOnly removes the uninstall hook, Helm's annotations, and Argo CD's equivalent of the resource policy.
+// dropHelmOnly removes the uninstall hook and Helm's annotations.
 func dropHelmOnly(all objects) {
 	for key, object := range all {
 		metadata := object["metadata"].(map[string]any)
 		annotations, _ := metadata["annotations"].(map[string]any)
 		if annotations["helm.sh/hook"] == "pre-delete" {
 			delete(all, key)
-		}
-		if annotations["helm.sh/resource-policy"] == "keep" {
-			delete(annotations, argoSyncOptions)
 		}
 		maps.DeleteFunc(annotations, func(key string, _ any) bool { return strings.HasPrefix(key, "helm.sh/") })
 		if len(annotations) == 0 {

@@ -1,6 +1,7 @@
 package chart
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"regexp"
@@ -46,9 +47,11 @@ func TestChart_TemplateChangeIsVisibleWithoutHooks(t *testing.T) {
 	}
 }
 
-// The same values must give the same manifest in every cluster, and in "helm template".
+// The same values must give the same manifest in every cluster, and in "helm template". The only exception is
+// kube-apiserver's port.
 func TestChart_ClusterStateOnlyRefuses(t *testing.T) {
 	const validation = "validate.yaml"
+	livePort := []byte(`lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "kubernetes"`)
 	state := regexp.MustCompile(`\blookup "|\.Capabilities|\.Release\.(Is|Revision)`)
 	templates := os.DirFS(chart + "/templates")
 	if err := fs.WalkDir(templates, ".", func(path string, entry fs.DirEntry, err error) error {
@@ -56,7 +59,7 @@ func TestChart_ClusterStateOnlyRefuses(t *testing.T) {
 			return err
 		}
 		text, err := fs.ReadFile(templates, path)
-		if found := state.Find(text); found != nil {
+		if found := state.Find(bytes.ReplaceAll(text, livePort, nil)); found != nil {
 			t.Errorf("%s uses %s, which only %s may do", path, found, validation)
 		}
 		return err

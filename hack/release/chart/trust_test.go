@@ -13,6 +13,7 @@ import (
 const (
 	loadBalancer     = "proxy: {service: {type: LoadBalancer}}\n"
 	proxyProtocol    = "spec: {ingress: {listeners: {proxyProtocol: true}}}\n"
+	trustedProxies   = "spec: {ingress: {listeners: {trustedProxies: [10.0.0.0/24]}}}\n"
 	customProtocol   = "spec: {haproxyConfig: {template: x}, templatingSettings: {extraContext: {ingress: {listeners: {proxyProtocol: true}}}}}\n"
 	monitoring       = "monitoring: {enabled: true}\n"
 	fromLoadBalancer = "networkPolicy: {trafficFrom: [{ipBlock: {cidr: 10.0.0.0/24}}]}\n"
@@ -33,10 +34,9 @@ func TestChart_DefaultsTrustNoTenant(t *testing.T) {
 		{"empty listener settings", loadBalancer + "spec: {ingress: {listeners: {proxyProtocol: false, trustedProxies: []}}}", trafficPolicy, "Local"},
 		{"a template outside the chart", loadBalancer + "ingress: {enabled: false}", trafficPolicy, "Local"},
 		{"a chosen traffic policy", "proxy: {service: {type: LoadBalancer, externalTrafficPolicy: Cluster}}\n" + fromLoadBalancer, trafficPolicy, "Cluster"},
-		{"trusted proxies", loadBalancer + fromLoadBalancer + "spec: {ingress: {listeners: {trustedProxies: [10.0.0.0/24]}}}", trafficPolicy, "null"},
-		{"PROXY protocol", loadBalancer + fromLoadBalancer + proxyProtocol, trafficPolicy, "null"},
-		{"PROXY protocol in a custom template", loadBalancer + fromLoadBalancer + customProtocol, trafficPolicy, "null"},
-		{"node ports", "proxy: {service: {type: NodePort}}", trafficPolicy, "null"},
+		{"trusted proxies", "proxy: {service: {type: LoadBalancer, externalTrafficPolicy: Local}}\n" + trustedProxies, trafficPolicy, "Local"},
+		{"node ports", "proxy: {service: {type: NodePort, externalTrafficPolicy: Cluster}}", trafficPolicy, "Cluster"},
+		{"a cluster IP has no traffic policy", trustedProxies, trafficPolicy, "null"},
 
 		{"PROXY protocol from anywhere", proxyProtocol + "networkPolicy: {trafficFrom: [{ipBlock: {cidr: 0.0.0.0/0}}]}", rules + ".1.from", "[{ipBlock: {cidr: 0.0.0.0/0}}]"},
 		{"no NetworkPolicies need no peers", proxyProtocol + monitoring + noPolicies, "NetworkPolicy/edge/holdfast-proxy", "null"},
@@ -59,6 +59,11 @@ func TestChart_DefaultsTrustNoTenant(t *testing.T) {
 func TestChart_NamesTheValueThatProtectsTenants(t *testing.T) {
 	for _, tc := range []struct{ name, values, want string }{
 		{"Local could drop all clients", loadBalancer + fromLoadBalancer, "proxy.service.externalTrafficPolicy"},
+		{"a load balancer with trusted proxies", loadBalancer + trustedProxies, "proxy.service.externalTrafficPolicy"},
+		{"a load balancer with the PROXY protocol", loadBalancer + noPolicies + proxyProtocol, "proxy.service.externalTrafficPolicy"},
+		{"a load balancer with a custom template", loadBalancer + noPolicies + customProtocol, "proxy.service.externalTrafficPolicy"},
+		{"node ports", "proxy: {service: {type: NodePort}}", "proxy.service.externalTrafficPolicy"},
+		{"external IPs", "proxy: {service: {externalIPs: [192.0.2.1]}}", "proxy.service.externalTrafficPolicy"},
 		{"PROXY protocol", proxyProtocol, "networkPolicy.trafficFrom"},
 		{"PROXY protocol in a custom template", customProtocol, "networkPolicy.trafficFrom"},
 		{"monitoring", monitoring, "networkPolicy.metricsFrom"},
@@ -100,9 +105,10 @@ func TestKustomize_DocumentedPatchesMatchTheChart(t *testing.T) {
 	}
 
 	got := kustomize(t, "/overlays/full", "\npatches:\n", "\npatches:\n"+patches)
-	want := render(t, "proxy: {service: {type: LoadBalancer, externalTrafficPolicy: Local}}\n"+fromLoadBalancer)
+	want := render(t, "proxy: {service: {type: LoadBalancer, externalTrafficPolicy: Local}}\n"+fromLoadBalancer+readinessGate)
+	dropHelmOnly(want)
 
-	for _, key := range []string{"Service/edge/proxy", "NetworkPolicy/edge/holdfast-proxy"} {
+	for _, key := range []string{"Service/edge/proxy", "NetworkPolicy/edge/holdfast-proxy", "Namespace//edge"} {
 		if diff := cmp.Diff(want[key], got[key]); diff != "" {
 			t.Errorf("%s (-Helm +kustomize):\n%s", key, diff)
 		}

@@ -86,7 +86,7 @@ func TestChart_WorkloadValuesReachEveryPod(t *testing.T) {
 					key + container + "securityContext.readOnlyRootFilesystem": "false",
 					key + container + "env.-1":                                 "{name: E, value: v}",
 					key + pod + "imagePullSecrets":                             "[{name: all}, {name: own}]",
-					key + pod + "nodeSelector":                                 "{pool: a}",
+					key + pod + "nodeSelector":                                 "{pool: a, kubernetes.io/os: linux}",
 					key + pod + "tolerations.-1":                               "{key: k, operator: Exists}",
 					key + pod + "affinity":                                     "{nodeAffinity: {x: z}}",
 					key + pod + "priorityClassName":                            "high",

@@ -28,6 +28,8 @@ spec:
       labels:
         app.kubernetes.io/name: holdfast-apiserver
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       serviceAccountName: holdfast-apiserver
       priorityClassName: holdfast-apiserver
       topologySpreadConstraints:
@@ -97,7 +99,7 @@ spec:
         resources:
           requests:
             cpu: 50m
-            memory: 128Mi
+            memory: 96Mi
           limits:
             memory: 512Mi
         securityContext:

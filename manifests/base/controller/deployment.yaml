@@ -14,6 +14,8 @@ spec:
       labels:
         app.kubernetes.io/name: holdfast-controller
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       serviceAccountName: holdfast-controller
       priorityClassName: holdfast-fleet
       topologySpreadConstraints:
@@ -87,7 +89,7 @@ spec:
         resources:
           requests:
             cpu: 100m
-            memory: 512Mi
+            memory: 208Mi
           limits:
             memory: 1Gi
         securityContext:

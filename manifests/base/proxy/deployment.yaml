@@ -26,6 +26,8 @@ spec:
         # The API server watches only the pods that have this label.
         app.kubernetes.io/component: loadbalancer
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       serviceAccountName: holdfast-proxy
       # No container talks to the API server.
       automountServiceAccountToken: false
@@ -89,7 +91,7 @@ spec:
         resources: &agent
           requests:
             cpu: 20m
-            memory: 192Mi
+            memory: 64Mi
           limits:
             memory: 512Mi
         securityContext: &restricted
@@ -167,7 +169,7 @@ spec:
         resources:
           requests:
             cpu: 100m
-            memory: 256Mi
+            memory: 128Mi
           limits:
             memory: 2Gi
         securityContext: *restricted

@@ -14,6 +14,8 @@ spec:
       labels:
         app.kubernetes.io/name: holdfast-recovery
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       serviceAccountName: holdfast-recovery
       priorityClassName: holdfast-fleet
       affinity:
@@ -80,7 +82,7 @@ spec:
         resources:
           requests:
             cpu: 50m
-            memory: 256Mi
+            memory: 64Mi
           limits:
             memory: 1Gi
         securityContext:

@@ -19,7 +19,8 @@ func TestHelm_DefaultsTrustNoTenant(t *testing.T) {
 	requireHelm(t)
 	emptyCluster(t)
 	kube(t, "apply", "-k", "../../../manifests/overlays/demo/web")
-	helm(t, "install", "holdfast", *firstChart, "--namespace", system, "--create-namespace", noValidation, smallFleet, noRedirect, "--set=proxy.service.type=NodePort")
+	helm(t, "install", "holdfast", *firstChart, "--namespace", system, "--create-namespace", noValidation, smallFleet, noRedirect,
+		"--set=proxy.service.type=NodePort,proxy.service.externalTrafficPolicy=Cluster")
 	defer uninstallServingFleet(t)
 	upgrade := func(values string) []string {
 		return []string{"upgrade", "holdfast", chart, "--namespace", system, noValidation, "--reset-then-reuse-values", "--set=" + values}
@@ -39,7 +40,8 @@ func TestHelm_DefaultsTrustNoTenant(t *testing.T) {
 	)
 
 	// 1. Helm names a missing value before it changes anything.
-	checkRefused("proxy.service.externalTrafficPolicy", "proxy.service.type=LoadBalancer")
+	checkRefused("proxy.service.externalTrafficPolicy", "proxy.service.externalTrafficPolicy=")
+	checkRefused("proxy.service.externalTrafficPolicy", "proxy.service.type=LoadBalancer,proxy.service.externalTrafficPolicy=")
 	checkRefused("networkPolicy.trafficFrom", "spec.ingress.listeners.proxyProtocol=true")
 	checkRefused("networkPolicy.metricsFrom", "monitoring.enabled=true")
 	awaitField(t, edge, "service/proxy", trafficPolicy, "Cluster")

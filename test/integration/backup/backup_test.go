@@ -71,7 +71,7 @@ func (s shell) testCheckFails(t *testing.T) {
 		{name: "refused by the gate", change: upgrade + "--set spec.ingress.class=typo", reason: "WouldRemoveRoutes", undo: upgrade},
 		{name: "refused by the canary", change: upgrade + "--set 'spec.ingress.listeners.addresses={192.0.2.1}'", reason: "CanaryFailed", undo: upgrade},
 		{name: "invalid", change: upgrade + "--set spec.ingress.requestRules=typo", reason: "CheckFailed", undo: upgrade},
-		{name: "failed upgrade", change: "! " + upgrade + "--set 'proxy.service.externalIPs={127.0.0.1}'", reason: "Ready", undo: upgrade},
+		{name: "failed upgrade", change: "! " + upgrade + "--set 'proxy.service.externalIPs={127.0.0.1},proxy.service.externalTrafficPolicy=Local'", reason: "Ready", undo: upgrade},
 		{
 			name:   "edited by hand",
 			change: patch + `'{"spec": {"ingress": {"tls": {"hsts": "max-age=1"}}}}'`,

@@ -3,6 +3,7 @@
 package gitops
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/fluxcd/cli-utils/pkg/kstatus/polling/engine"
 	"github.com/fluxcd/pkg/ssa"
 	"github.com/fluxcd/pkg/ssa/normalize"
+	"github.com/fluxcd/pkg/ssa/utils"
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -75,12 +77,16 @@ func (f flux) wait(objects ...*unstructured.Unstructured) error {
 	return f.manager.Wait(objects, waitOptions)
 }
 
-// prune deletes objects that were removed from Git, and waits until they are gone.
+// prune deletes objects that were removed from Git, unless they forbid that, and waits until they are gone.
 func (f flux) prune(t *testing.T, objects ...*unstructured.Unstructured) {
 	t.Helper()
 	options := ssa.DefaultDeleteOptions()
 	options.Inclusions = f.manager.GetOwnerLabels(kustomizationName, fluxNamespace)
-	_, err := f.manager.DeleteAll(t.Context(), objects, options)
+	options.Exclusions = map[string]string{fluxGroup + "/prune": "disabled"}
+	changes, err := f.manager.DeleteAll(t.Context(), objects, options)
 	must(t, err)
-	must(t, f.manager.WaitForTermination(objects, waitOptions))
+
+	actions := changes.ToMap()
+	isSkipped := func(o *unstructured.Unstructured) bool { return actions[utils.FmtUnstructured(o)] == ssa.SkippedAction }
+	must(t, f.manager.WaitForTermination(slices.DeleteFunc(slices.Clone(objects), isSkipped), waitOptions))
 }

@@ -127,10 +127,17 @@ func (r repository) testBlocked(t *testing.T) {
 	must(t, r.flux.wait(r.objects...))
 }
 
-// testPrune checks that the APIService, which is not in Git, neither remains nor blocks the deletion of the namespaces.
+// testPrune checks that the APIService, which is not in Git, neither remains nor blocks the deletion of a namespace.
+// The checkpoints and the change log must remain.
 func (r repository) testPrune(t *testing.T) {
 	r.flux.prune(t, r.objects...)
 	kube(t, "wait", "--for=delete", "--timeout="+waitLimit.String(), apiService)
+
+	for namespace, resource := range map[string]string{"edge": "haproxycfgs", "holdfast-log": "secrets"} {
+		if kube(t, "get", resource, "-n", namespace, "-o", "name") == "" {
+			t.Errorf("pruning deleted the %s in namespace %s", resource, namespace)
+		}
+	}
 }
 
 // syncRule sets the template's requestRules to one line, and applies all objects.

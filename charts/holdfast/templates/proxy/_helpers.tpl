@@ -10,17 +10,12 @@
 {{- end }}
 
 {{- /*
-The externalTrafficPolicy of the proxies' Service, or nothing for the default of Kubernetes. With
-Cluster, clients appear with the address of a node, and so pass an allow list for private networks.
+The externalTrafficPolicy of the proxies' Service. With Cluster, clients appear with the address of a
+node, and so pass an allow list for private networks. validate.yaml refuses the default wherever it could do harm.
 */}}
 {{- define "holdfast.externalTrafficPolicy" }}
 {{- $v := .Values.proxy.service }}
-{{- $listeners := include "holdfast.givenListeners" . | fromJson }}
-{{- if $v.externalTrafficPolicy }}
-{{- $v.externalTrafficPolicy }}
-{{- else if and (eq $v.type "LoadBalancer") (not $listeners.proxyProtocol) (not $listeners.trustedProxies) -}}
-Local
-{{- end }}
+{{- $v.externalTrafficPolicy | default (ternary "Local" "" (eq $v.type "LoadBalancer")) }}
 {{- end }}
 
 {{- /* Not empty if the proxies' metrics must stay on the node's loopback address. */}}

@@ -11,6 +11,8 @@ spec:
   ttlSecondsAfterFinished: 30
   template:
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       serviceAccountName: holdfast-issuer
       restartPolicy: OnFailure
       securityContext:

@@ -18,6 +18,8 @@ spec:
       labels:
         app.kubernetes.io/name: holdfast-issuer
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       serviceAccountName: holdfast-issuer
       securityContext:
         runAsNonRoot: true

@@ -17,6 +17,8 @@ spec:
       labels:
         app.kubernetes.io/name: holdfast-fleet-issuer
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       serviceAccountName: holdfast-fleet-issuer
       securityContext:
         runAsNonRoot: true

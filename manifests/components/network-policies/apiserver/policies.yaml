@@ -17,6 +17,7 @@ spec:
   # kube-apiserver, on the ports that common distributions use, and DNS.
   - ports:
     - port: 443
+    - port: 2040
     - port: 6443
     - port: 8443
     - port: 16443

@@ -17,6 +17,8 @@ spec:
       labels:
         app: blocklist
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       automountServiceAccountToken: false
       containers:
       - name: web

@@ -2,3 +2,7 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: edge
+  # Argo CD and Flux must not prune this, because that would delete the checkpoints.
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled

@@ -12,6 +12,8 @@ spec:
       labels:
         app: shop
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       automountServiceAccountToken: false
       containers:
       - name: web
@@ -71,6 +73,8 @@ spec:
       labels:
         app: blog
     spec:
+      nodeSelector:
+        kubernetes.io/os: linux
       automountServiceAccountToken: false
       containers:
       - name: web
