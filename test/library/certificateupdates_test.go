@@ -2,8 +2,6 @@ package library
 
 import (
 	"bytes"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -53,8 +51,7 @@ func (p *tlsPod) deploy(objects string) (reloaded bool) {
 	template := p.template()
 	snapshot := readObjects(p.t, []byte(objects), template)
 	snapshot["certificates"] = render.Kind{Objects: slices.Collect(maps.Values(p.secrets))}
-	r := mustCompile(p.t, template)
-	out := mustRender(p.t, r, snapshot, p.served)
+	out := mustRender(p.t, freshRenderer(p.t, template), snapshot, p.served)
 	p.served.Certificates = render.CertificatesOf(out.Output)
 	if !p.served.Certificates.Equal(out.ServedCertificates) {
 		p.t.Error("the certificates of the output differ from those of its report")
@@ -95,10 +92,7 @@ func (p *tlsPod) presented(host string, suites ...uint16) string {
 func TestIngressLibrary_CertificateRoutinesNeedNoReload(t *testing.T) {
 	p := startTLSPod(t)
 	authority := certificates.NewAuthority(t, "authority")
-	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	rsaKey := certificates.RSAKey(t, "shop")
 	// issue returns a Secret whose certificate has the properties that its common name lists.
 	issue := func(secret, name string) *unstructured.Unstructured {
 		change := func(c *x509.Certificate) {

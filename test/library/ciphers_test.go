@@ -1,8 +1,6 @@
 package library
 
 import (
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
 	"fmt"
 	"slices"
@@ -21,10 +19,7 @@ import (
 // serveWithRSA serves objects over HTTPS with an RSA certificate, for which OpenSSL has the most cipher suites.
 func serveWithRSA(t *testing.T, objects string, edit func(*v1alpha1.HAProxyTemplateConfig)) (address string) {
 	t.Helper()
-	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	rsaKey := certificates.RSAKey(t, "shop")
 	certificate, key := certificates.NewAuthority(t, "ca").IssueFor(rsaKey, "shop.example", nil)
 	p := startAuthPod(t)
 	port := freeport.Reserve(t)

@@ -3,8 +3,6 @@ package library
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -143,10 +141,7 @@ func TestIngressLibrary_ClientCertificates(t *testing.T) {
 	p.secrets["private"] = caSecret("pki", "private", root.PEM, nil)
 	certificate, key := rendertest.KeyPair(t, "*.own")
 	p.secrets["wild"] = rendertest.TLSSecret("shop", "wild", certificate, key)
-	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	rsaKey := certificates.RSAKey(t, "shop")
 	certificate, key = root.IssueFor(rsaKey, "rsa.own", nil)
 	p.secrets["rsa"] = rendertest.TLSSecret("shop", "rsa", certificate, key)
 	p.deploy(startApp(t, respondWithClientHeaders) + strings.Join([]string{

@@ -1,6 +1,8 @@
 package library
 
 import (
+	"reflect"
+	"sync"
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -58,6 +60,34 @@ func mustCompile(t testing.TB, template *v1alpha1.HAProxyTemplateConfig) *render
 		t.Fatal(err)
 	}
 	return r
+}
+
+// compiledTemplate has a Renderer that has never rendered.
+type compiledTemplate struct {
+	template *v1alpha1.HAProxyTemplateConfig
+	unused   render.Renderer
+}
+
+// lastCompiled has the latest compiledTemplate of each running test. Tests share none, because the copies of a Renderer
+// must not render concurrently.
+var lastCompiled sync.Map
+
+// freshRenderer is like mustCompile, but faster if the test's previous call had an equal template. The result has no
+// state of earlier renders. Do not call its method Reject.
+func freshRenderer(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *render.Renderer {
+	t.Helper()
+	value, _ := lastCompiled.Load(t)
+	last, found := value.(compiledTemplate)
+	if !found {
+		t.Cleanup(func() { lastCompiled.Delete(t) })
+	}
+
+	if !reflect.DeepEqual(last.template, template) {
+		last.template = template.DeepCopy()
+		last.unused = *mustCompile(t, last.template)
+		lastCompiled.Store(t, last)
+	}
+	return &last.unused
 }
 
 func mustRender(t testing.TB, r *render.Renderer, snapshot render.Snapshot, options render.Options) *render.RenderedOutput {

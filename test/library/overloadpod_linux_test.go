@@ -3,7 +3,6 @@ package library
 import (
 	"context"
 	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -83,14 +82,10 @@ type overloadPod struct {
 // tenSites can be overloaded. The other sites are "bystander", and "calls", whose application speaks HTTP/2.
 var tenSites = strings.Fields("s0 s1 s2 s3 s4 s5 s6 s7 s8 s9")
 
-var rsaKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
-
 func startOverloadPod(t *testing.T, edits ...func(*server.Config)) *overloadPod {
 	t.Helper()
 	p := &overloadPod{t: t, httpPort: freeport.Reserve(t), httpsPort: freeport.Reserve(t), edit: unchanged}
-	private, err := rsaKey()
-	p.must(err)
-	certificate, key := certificates.NewAuthority(t, "overload").IssueFor(private, "*.example", nil)
+	certificate, key := certificates.NewAuthority(t, "overload").IssueFor(certificates.RSAKey(t, "edge"), "*.example", nil)
 	p.certificate = rendertest.TLSSecret("edge", "tls", certificate, key)
 	limitMemory := func(c *server.Config) { c.HAProxyMemoryLimit = int64(scaled(shippedMemoryLimit)) }
 	p.Agent = agenttest.Start(t, requires.HAProxy(t), append([]func(*server.Config){limitMemory}, edits...)...)

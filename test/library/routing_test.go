@@ -35,7 +35,7 @@ type ingressProxy struct {
 // startIngress starts a proxy in which each backend responds with its own name.
 func startIngress(t *testing.T, out *checkpoint.Output) ingressProxy {
 	t.Helper()
-	return startProxy(t, out, regexp.MustCompile(`(?m)^backend (\S+).*$`).ReplaceAllString(string(out.Configuration),
+	return startProxy(t, out, regexp.MustCompile(`\nbackend (\S+).*`).ReplaceAllString(string(out.Configuration),
 		"$0\n    http-request return status 200 content-type text/plain string \"$1\""))
 }
 
@@ -47,7 +47,7 @@ func startProxy(t *testing.T, out *checkpoint.Output, configuration string, wrap
 	dir := rendertest.WriteOutput(t, out)
 	p := ingressProxy{web: filepath.Join(dir, "8080.sock"), tls: filepath.Join(dir, "8443.sock")}
 	configuration = regexp.MustCompile(`bind "0.0.0.0:(\d+)(?:,:::\d+)?" v6only`).ReplaceAllString(configuration, "bind unix@"+dir+"/$1.sock")
-	configuration = regexp.MustCompile(`(?m)^ *bind ":::.*\n`).ReplaceAllString(configuration, "")
+	configuration = regexp.MustCompile(`\n *bind ":::.*`).ReplaceAllString(configuration, "")
 	configuration = strings.ReplaceAll(configuration, handoverSocket, "unix@"+dir+"/h")
 	configuration = strings.ReplaceAll(configuration, "/var/lib/holdfast/run/decrypt.sock", dir+"/d")
 	// Without this, loading the system CAs takes most of the startup time.

@@ -1,8 +1,6 @@
 package library
 
 import (
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -60,11 +58,7 @@ func certificateOf(t testing.TB, namespace, label string, isRSA bool, lifetime t
 	edit := func(c *x509.Certificate) { c.DNSNames, c.NotAfter = names, time.Now().Add(lifetime) }
 	certificate, key := authority.Issue(label, edit)
 	if isRSA {
-		private, err := rsa.GenerateKey(rand.Reader, 2048)
-		if err != nil {
-			t.Fatal(err)
-		}
-		certificate, key = authority.IssueFor(private, label, edit)
+		certificate, key = authority.IssueFor(certificates.RSAKey(t, namespace), label, edit)
 	}
 	return rendertest.TLSSecret(namespace, "tls", certificate, key)
 }

@@ -52,8 +52,7 @@ func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), obje
 	kind := snapshot["certificates"]
 	kind.Objects = append(kind.Objects, secrets...)
 	snapshot["certificates"] = kind
-	r := mustCompile(t, template)
-	return mustRender(t, r, snapshot, render.Options{})
+	return mustRender(t, freshRenderer(t, template), snapshot, render.Options{})
 }
 
 // ingressYAML returns an Ingress with one host, created on the given day of January 2026. spec
