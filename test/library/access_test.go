@@ -70,8 +70,8 @@ var (
 
 // Each round edits one Ingress of every domain, and then sends anonymous requests from three addresses.
 func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
-	domains := effort.Choose(12, 4)
-	rounds := effort.Choose(8, 4)
+	effort.SkipIfShort(t)
+	const domains, rounds = 12, 8
 	protections := accessProtections
 	routes := accessRoutes
 	// The last rounds have defaults, each for two rounds.

@@ -74,7 +74,7 @@ func TestBalancing_SplitsPreferReadyPods(t *testing.T) {
 	web := versionYAML(t, "web")
 	next := versionYAML(t, "next")
 	spare := versionYAML(t, "spare")
-	all := []podState{podReady, podTerminating, podRefusing, podClosing, podAbsent}
+	all := effort.Choose([]podState{podReady, podTerminating, podRefusing, podClosing, podAbsent}, []podState{podReady, podTerminating})
 	sites := map[string]map[string]podState{}
 	var objects strings.Builder
 	for _, w := range all {

@@ -39,14 +39,14 @@ func withTLSSettings(t *testing.T, oldest, ciphers string) func(*v1alpha1.HAProx
 func TestIngressLibrary_CipherSuites(t *testing.T) {
 	modern := []string{"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"}
 	old := []string{"TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA", "TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA"}
-	for _, tc := range []struct {
+	for _, tc := range effort.Sample([]struct {
 		oldest, ciphers string
 		want            map[string][]string
 	}{
 		{"TLSv1.2", "", map[string][]string{"TLS 1.2": modern}},
 		{"TLSv1.0", "", map[string][]string{"TLS 1.0": old, "TLS 1.1": old, "TLS 1.2": slices.Concat(old, modern)}},
 		{"TLSv1.1", "ECDHE-RSA-AES128-SHA", map[string][]string{"TLS 1.1": old[:1], "TLS 1.2": old[:1]}},
-	} {
+	}) {
 		address := serveWithRSA(t, "", withTLSSettings(t, tc.oldest, tc.ciphers))
 		got := map[string][]string{}
 		for _, version := range []uint16{tls.VersionTLS10, tls.VersionTLS11, tls.VersionTLS12} {

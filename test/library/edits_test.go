@@ -48,7 +48,7 @@ func TestIngressLibrary_AnnotationEditsNeedNoReload(t *testing.T) {
 		"no Ingress":  renderObjects(t, site).Plan,
 		"appProtocol": renderObjects(t, strings.Replace(site, "ports: [{port: 80}]", "ports: [{port: 80, appProtocol: https}]", 1)).Plan,
 	}
-	for _, annotations := range annotationEdits {
+	for _, annotations := range effort.Sample(annotationEdits) {
 		plans[strings.Join(annotations, ", ")] = renderObjects(t, site+annotatedYAML("/app", annotations...)).Plan
 	}
 	for from, before := range plans {

@@ -79,11 +79,11 @@ func TestErrorPages_ReplaceOwnAndListedResponses(t *testing.T) {
 		annotatedYAML("/invalid", "custom-http-errors: '404,%[src]'") + annotatedYAML("/slow", "proxy-read-timeout: '1'") +
 		annotatedYAML("/closed", "allowlist-source-range: invalid") + annotatedYAML("/small", "proxy-body-size: '1'") +
 		ingressYAML(1, "blog", "posts", "blog.example", rootToWeb+"}")
-	for name, setting := range map[string][]string{
+	for name, setting := range effort.Cases(map[string][]string{
 		"default buffers":  nil,
 		"smallest buffers": {`limits.maxHeaderBytes: 8192`},
 		"compression":      {`traffic.compressedTypes: ["text/"]`},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := serveBothSchemes(t, objects, withErrorPages(t, "", setting...))

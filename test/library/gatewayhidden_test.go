@@ -150,10 +150,11 @@ func (p *matchingPod) requestsFor(row views.RoutePath, m refMatch) (all []*http.
 }
 
 func TestGatewayView_NeverOverstatesProtection(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startMatchingPod(t)
 	random := refGenerator{rand.New(rand.NewPCG(*overlapSeed, 0))}
 	rowsByAccess := map[views.Access]int{}
-	for range effort.Choose(60, 5) {
+	for range 60 {
 		protected := map[string]refRule{}
 		objects := refCluster{gateways: [2][]refListener{random.listeners(), random.listeners()}}.yaml()
 		for at, r := range random.overlappingRoutes() {

@@ -136,7 +136,7 @@ func TestGateway_AgreesWithReferenceDuringEdits(t *testing.T) {
 	before := refCluster{gateways: [2][]refListener{random.listeners(), random.listeners()}, routes: make([]refRoute, 12)}
 	served := p.outputOf(before.yaml())
 	p.Deploy(served)
-	for edit := range effort.Choose(40, 10) {
+	for edit := range effort.Choose(40, 2) {
 		after := random.edit(before)
 		next := p.outputOf(after.yaml())
 		expectEither := func(op plan.Operation) {

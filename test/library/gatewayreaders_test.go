@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -62,7 +63,7 @@ func TestGateway_Weakenings(t *testing.T) {
 	const lostPassword = "step 1: httproute:admin AuthenticationRemoved"
 
 	renderStep := gatewayRenderer(t)
-	for name, tc := range map[string]struct {
+	for name, tc := range effort.Cases(map[string]struct {
 		steps []string
 		want  string
 	}{
@@ -90,7 +91,7 @@ func TestGateway_Weakenings(t *testing.T) {
 		"grant":                   {[]string{admin, admin + guest, admin + guest + grant}, "step 2: httproute:admin ServiceExposed"},
 		"Service after its route": {[]string{early, early + namedServiceYAML("late"), early, early + namedServiceYAML("late")}, ""},
 		"solver":                  {[]string{locked(host, ""), locked(host, "") + open("solver", host, "matches: [{path: {type: Exact, value: "+someChallenge+"}}], ")}, ""},
-	} {
+	}) {
 		var outputs []rows.Maps
 		for _, objects := range tc.steps {
 			outputs = append(outputs, renderStep(objects).Plan.Maps)

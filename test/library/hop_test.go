@@ -100,6 +100,7 @@ func TestHop_EndsAbandonedConnections(t *testing.T) {
 
 // A decrypted connection counts twice against HAProxy's global limit.
 func TestHop_KeepsConnectionLimit(t *testing.T) {
+	effort.SkipIfShort(t)
 	const clients = 300
 	p := startPassthroughPod(t, "limits.probeConnections: 10", fmt.Sprint("limits.maxConnections: ", clients+20))
 	p.edits = []string{"http-request 10s", "http-request 1h", "timeout client 60s", "timeout client 1h"} // no idle client makes room
@@ -146,6 +147,7 @@ func TestHop_SilentClientDelaysNoUpdate(t *testing.T) {
 }
 
 func TestPassthrough_OneHostCannotTakeAllConnections(t *testing.T) {
+	effort.SkipIfShort(t)
 	const clients = 300
 	p := startPassthroughPod(t, "limits.probeConnections: 10", fmt.Sprint("limits.maxConnections: ", clients+20))
 	p.deploy(gatewayYAML(tlsListenerFor("*.x.org")) + startTLSApp(t, "blog/other") +

@@ -56,7 +56,7 @@ func expectFreshOutput(t *testing.T, used *render.Renderer, unused render.Render
 func FuzzRender_IncrementalEqualsFresh(f *testing.F) {
 	random := rand.NewChaCha8([32]byte{})
 	for range effort.Choose(5, 1) {
-		changes := make([]byte, 90)
+		changes := make([]byte, effort.Choose(90, 24))
 		_, _ = random.Read(changes)
 		f.Add(changes)
 	}

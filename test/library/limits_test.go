@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -65,6 +66,7 @@ func TestLimits_LongPathTakesNoRequestsOfOtherHosts(t *testing.T) {
 }
 
 func TestLimits_LongProtectedPathStaysClosed(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	p.edit = withGatewayAPI(t)
 	base := gatewayYAML(httpListener) + namedApp(t, "shop")

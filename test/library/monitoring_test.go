@@ -48,6 +48,7 @@ func (p *meteredPod) scrape() string {
 }
 
 func TestMonitoring_ScrapeIsSmallAndComplete(t *testing.T) {
+	effort.SkipIfShort(t)
 	const backends, maxSeries = 3000, 300
 	var objects strings.Builder
 	for i := range backends {

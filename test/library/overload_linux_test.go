@@ -83,7 +83,7 @@ func TestOverload(t *testing.T) {
 	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "CASE\tRESULT\tOTHERS' FAILED REQUESTS\tPEAK MIB\tSHED\tENDED STREAMS\tLOST\tWITHOUT PROTECTION\tNOTE")
-	cases := effort.Choose(overloadCases, overloadCases[:2])
+	cases := effort.Choose(overloadCases, overloadCases[:1])
 	if *fullOverload {
 		cases = slices.Concat(overloadCases, controlledCases)
 	}

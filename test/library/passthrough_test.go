@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -199,7 +200,7 @@ func TestPassthrough_ChoosesByServerName(t *testing.T) {
 func TestPassthrough_DropsUnknownNames(t *testing.T) {
 	const exclusive = "gatewayAPI.exclusive: true"
 	hostless := ingressYAML(2, "shop", "all", "", rootToWeb+"}")
-	for _, tc := range []struct {
+	for _, tc := range effort.Sample([]struct {
 		name, setting, objects    string
 		belowListener, noListener string
 	}{
@@ -207,7 +208,7 @@ func TestPassthrough_DropsUnknownNames(t *testing.T) {
 		{"with an Ingress for all hosts", "tenants.hostlessNamespaces: [shop]", gatewayYAML(tlsListenerFor("*.x.org")) + hostless, decrypted, decrypted},
 		{"exclusive", exclusive, gatewayYAML(tlsListenerFor("*.x.org")), dropped, dropped},
 		{"exclusive with HTTPS", exclusive, gatewayYAML(tlsListenerFor("*.x.org"), listenerFor("www.x.org", "tls")), dropped, decrypted},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			p := startPassthroughPod(t, tc.setting)
 			p.deploy(tc.objects + tlsRouteYAML(1, "shop/db", "db.x.org", toPod))
@@ -269,7 +270,7 @@ func TestPassthrough_Defaults(t *testing.T) {
 	objects := gatewayYAML(tlsListenerFor("*.x.org")) + tlsRouteYAML(1, "shop/db", "db.x.org", toPod) + tlsRouteYAML(1, "shop/exempt", "exempt.x.org", toPod) +
 		withAnnotations(tlsRouteYAML(1, "shop/own", "own.x.org", toPod), "enable-global-auth: 'false'", "allowlist-source-range: 127.0.0.0/8")
 	const password = "auth-type: basic, auth-secret: shop/users"
-	for _, tc := range []struct {
+	for _, tc := range effort.Sample([]struct {
 		name, defaults string
 		// These are the results for db and for own.
 		outside, inside [2]string
@@ -279,7 +280,7 @@ func TestPassthrough_Defaults(t *testing.T) {
 		{"deny list", "annotations: {denylist-source-range: 127.0.0.1}", [2]string{dropped, dropped}, [2]string{"pod", "pod"}},
 		{"password", "annotations: {" + password + "}", [2]string{dropped, "pod"}, [2]string{dropped, "pod"}},
 		{"locked password", "annotations: {" + password + "}, locked: [auth-secret]", [2]string{dropped, dropped}, [2]string{dropped, dropped}},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			p := startPassthroughPod(t, "defaults: {exemptPaths: [exempt.x.org/], "+tc.defaults+"}")
 			p.deploy(objects)
@@ -290,11 +291,11 @@ func TestPassthrough_Defaults(t *testing.T) {
 }
 
 func TestPassthrough_KeepsClientAddress(t *testing.T) {
-	for _, tc := range []struct{ name, setting, header, client string }{
+	for _, tc := range effort.Sample([]struct{ name, setting, header, client string }{
 		{"direct", "listeners.proxyProtocol: false", "", "127.0.0.2"},
 		{"PROXY protocol", "listeners.proxyProtocol: true", "PROXY TCP4 192.0.2.7 192.0.2.1 50000 443\r\n", "192.0.2.7"},
 		{"PROXY protocol with IPv6", "listeners.proxyProtocol: true", "PROXY TCP6 2001:db8::7 2001:db8::1 50000 443\r\n", "2001:db8::7"},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			p := startPassthroughPod(t, tc.setting)
 			p.header = tc.header

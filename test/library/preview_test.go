@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -27,6 +28,7 @@ import (
 // and refuse exactly the Ingresses whose requests do not reach their Service through HAProxy. The exceptions
 // are a reported overlap with a regular expression, and a repeated path, which ingress-nginx ignores too.
 func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
+	effort.SkipIfShort(t)
 	requires.HAProxy(t)
 	verdicts := map[preview.Compatibility]int{}
 	for seed := range uint64(4) {

@@ -41,7 +41,7 @@ func TestLightProfile_ServesOnlyRoutesThatItImplements(t *testing.T) {
 	light := profiles{"shop_web_80.light": "light"}
 	features := profiles{"shop_web_80.features": "features"}
 	withCanary := profiles{"shop_web_80.light": "light", "shop_next_80.features": "features"}
-	for _, tc := range []struct {
+	for _, tc := range effort.Sample([]struct {
 		name, objects string
 		edit          func(*v1alpha1.HAProxyTemplateConfig)
 		want          profiles
@@ -63,7 +63,7 @@ func TestLightProfile_ServesOnlyRoutesThatItImplements(t *testing.T) {
 			snippets := template.Spec.TemplateSnippets
 			snippets["features"] = v1alpha1.Template{Template: "http-request deny\n" + snippets["features"].Template}
 		}, features, 403, 403},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			out := renderEdited(t, tc.edit, site+tc.objects)
 			got := profilesOf(out)

@@ -253,7 +253,7 @@ func TestIngressLibrary_ProtocolsWorkInEveryCombination(t *testing.T) {
 	for _, tc := range effort.Sample(tests) {
 		t.Run(tc.name, func(t *testing.T) {
 			p := startProtocolPod(t, tc.edits...)
-			flows := p.flows("plain", "settings")
+			flows := p.flows(effort.Choose([]string{"plain", "settings"}, []string{"settings"})...)
 			finish := openSessions(t, flows)
 			idle := map[flow]*echo.Conn{}
 			for _, f := range flows {

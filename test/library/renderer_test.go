@@ -20,7 +20,7 @@ func TestIngressLibrary_IndependentOfObjectOrder(t *testing.T) {
 	template := loadTemplate(t, ingressTemplate)
 	snapshot := ingressSnapshot(t, template)
 	first := mustRenderOnce(t, template, snapshot)
-	for i := range 20 {
+	for i := range effort.Choose(20, 3) {
 		for _, kind := range snapshot {
 			rand.Shuffle(len(kind.Objects), reflect.Swapper(kind.Objects))
 		}

@@ -95,7 +95,7 @@ func TestRequestRules_DocumentedExamplesWork(t *testing.T) {
 	}
 
 	objects := startApp(t, respondOK)
-	for rules, requests := range requests {
+	for rules, requests := range effort.Cases(requests) {
 		// The PROXY protocol lets a test connect from any address.
 		direct := serveOnTCP(t, objects, withRules(t, rules, "listeners: {proxyProtocol: true}"))
 		balanced := serveOnTCP(t, objects, withRules(t, rules, behindBalancer))

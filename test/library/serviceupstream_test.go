@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -17,14 +18,14 @@ func TestIngressLibrary_ServiceUpstream(t *testing.T) {
 	podPort := respond("pod")
 	servicePort := respond("service")
 	const usual = "clusterIP: 127.0.0.1, selector: {a: b}"
-	for _, tc := range []struct{ name, allowed, spec, endpoint, want string }{
+	for _, tc := range effort.Sample([]struct{ name, allowed, spec, endpoint, want string }{
 		{"allowed", "shop", usual, "", "service"},
 		{"not allowed", "other", usual, "", "pod"},
 		{"no selector", "*", "clusterIP: 127.0.0.1", "", "pod"},
 		{"headless", "*", "clusterIP: None, selector: {a: b}", "", "pod"},
 		{"forbidden cluster IP", "*", "clusterIP: '::ffff:127.0.0.1', selector: {a: b}", "", "pod"},
 		{"forbidden endpoint", "*", usual, ", {addresses: [168.63.129.16], conditions: {ready: false}}", "pod"},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			edits := strings.NewReplacer("ports: [{port: 80}]", fmt.Sprintf("%s, ports: [{port: %d}]", tc.spec, servicePort), "number: 80", fmt.Sprint("number: ", servicePort))
 			out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/site"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // The view lists only the first paths, which must not limit its hosts.
@@ -28,6 +29,7 @@ func TestView_RouteWithoutHostnamesHasHostsOfItsListeners(t *testing.T) {
 }
 
 func TestDiff_OfOneSite(t *testing.T) {
+	effort.SkipIfShort(t)
 	certificate := certificateOf(t, "shop", "shop", false, time.Hour, "a.test")
 	base := namedApp(t, "shop") + namedApp(t, "blog") + httpRouteYAML(1, "blog/site", "b.test", toWeb) +
 		ingressYAML(1, "blog", "secure", "other.org", rootToWeb+", tls: [{hosts: [other.org], secretName: tls}]}")

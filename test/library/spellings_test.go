@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -132,7 +133,7 @@ func TestProtections_HoldForEverySpelling(t *testing.T) {
 	}
 
 	s := speller{rand.New(rand.NewPCG(*spellingSeed, 0))}
-	for range 100 {
+	for range effort.Choose(100, 10) {
 		host := s.oneOf("i.x.org", hostA)
 		contentType := "Content-Type: " + s.oneOf(append(refContentTypes, "APPLICATION/GRPC")...)
 		check(false, host, s.path("ann", "edit"))
@@ -203,6 +204,7 @@ func TestProtections_SpareOtherRewrites(t *testing.T) {
 
 // The rewriting paths are longer than the expressions, so they stay open while those are closed.
 func TestProtections_RewriteReachesNoUnservedExpression(t *testing.T) {
+	effort.SkipIfShort(t)
 	const prefix = "/a-prefix-that-is-rather-long"
 	ingress := func(day int, name, path string, annotations ...string) string {
 		return annotate(typedPathYAML(day, "shop/"+name, hostA, "ImplementationSpecific", path), annotations...)
@@ -288,6 +290,7 @@ func TestGateway_ProtectedMatchConcernsOnlyItsService(t *testing.T) {
 }
 
 func TestGateway_ProtectedMatchesChangeWithoutReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	p, base := startGatewayPod(t)
 	base += httpRouteYAML(2, "shop/a", hostA, toWeb, forPath("/api")+replacePrefix("/")+toWeb)
 	staff := func(rule string) string {

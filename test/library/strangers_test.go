@@ -226,7 +226,7 @@ func TestTenants_StrangerCannotChangeVictimsSites(t *testing.T) {
 		{name: "ECDSA and ListenerSets", hasSets: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if !tc.hasRSA {
+			if !tc.hasRSA || !tc.hasSets {
 				effort.SkipIfShort(t)
 			}
 			f := startVictimFleet(t, tc.hasRSA, tc.hasSets)
@@ -252,7 +252,7 @@ func TestTenants_StrangerCannotChangeVictimsSites(t *testing.T) {
 				s.objects["onset0"] = onListenerSet("evil/set0", httpRouteYAML(1, "evil/onset0", "", toWeb))
 			}
 
-			for step := range effort.Choose(24, 2) {
+			for step := range effort.Choose(24, 1) {
 				f.deployWith(f.parse(s.yaml(), s.secret))
 				if diff := cmp.Diff(want, f.observe()); diff != "" {
 					t.Fatalf("step %d changed the victim's sites (-before +after):\n%s\n%s", step, diff, s.yaml())

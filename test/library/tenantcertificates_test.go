@@ -140,7 +140,7 @@ func TestCertificates_ListenerPrefersSecretsOfOwnerAndGateway(t *testing.T) {
 		return certificateOf(t, "evil", "stranger", isRSA, 3*time.Hour, names...)
 	}
 
-	for name, tc := range map[string]struct {
+	for name, tc := range effort.Cases(map[string]struct {
 		stranger, shop *unstructured.Unstructured
 		objects        string
 		wantShop       string
@@ -154,7 +154,7 @@ func TestCertificates_ListenerPrefersSecretsOfOwnerAndGateway(t *testing.T) {
 		"the owner's has expired": {
 			stranger: strangers(false, shop, own), shop: certificateOf(t, "shop", "shop", true, -time.Minute, shop), wantShop: "platform",
 		},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			out := renderEdited(t, withGatewayAPI(t), objects+tc.objects, platform, tc.stranger, tc.shop)
 			p := startProxy(t, out.Output, string(out.Configuration))

@@ -28,6 +28,7 @@ func startPodWithoutReloads(t *testing.T, edits ...string) (*protocolPod, func(o
 
 // While an edit is applied, each request must get the response from before or after it.
 func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
+	effort.SkipIfShort(t)
 	const (
 		admits  = "allowlist-source-range: 127.0.0.1"
 		refuses = "allowlist-source-range: 192.0.2.1"
@@ -117,7 +118,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 			}
 		})
 	}
-	for i := range effort.Choose(6, 2) {
+	for i := range 6 {
 		deploy(states[(i+1)%2])
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -33,7 +34,7 @@ func TestIngressLibrary_UnusualSecretsNeedNoReload(t *testing.T) {
 	}
 	objects := tlsIngressYAML("shop", "a.example", "pair") + verifyingYAML("secure", "secret: ca")
 	p.deploy(objects)
-	for _, tc := range []struct {
+	for _, tc := range effort.Sample([]struct {
 		name   string
 		change func(*content)
 	}{
@@ -51,7 +52,7 @@ func TestIngressLibrary_UnusualSecretsNeedNoReload(t *testing.T) {
 		{"long revocation list", func(c *content) { c.crl = root.Revoke(slices.Repeat([]*big.Int{big.NewInt(1)}, 600)...) }},
 		{"PEM header", editKey(func(b *pem.Block) { b.Headers = map[string]string{"a": "b"} })},
 		{"mislabeled key", editKey(func(b *pem.Block) { b.Type = "ENCRYPTED PRIVATE KEY" })},
-	} {
+	}) {
 		c := content{ca: root.PEM}
 		c.certificate, c.key = root.Issue("a.example", nil)
 		tc.change(&c)

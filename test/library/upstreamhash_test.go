@@ -5,9 +5,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestIngressLibrary_UpstreamHashSelectsEndpoint(t *testing.T) {
+	effort.SkipIfShort(t)
 	// KEY is the part of a request that must select the endpoint, and NOISE must not.
 	tests := []struct{ value, source, target, header string }{
 		{"${request_uri}-text", "NOISE", "/a?b=KEY", "A: NOISE"},
