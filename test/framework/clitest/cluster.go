@@ -207,7 +207,13 @@ func (e *Fixture) WithoutAPI(t *testing.T) *Server {
 func (e *Fixture) WithAPI(t *testing.T) *Server {
 	t.Helper()
 	s := &Server{t: t, Objects: e.Stored()}
-	report := e.Report(t)
+	// Some tests call this for each request, and JSON is several times faster than the YAML of Report.
+	backup, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": s.Objects})
+	if err != nil {
+		t.Fatalf("writing JSON: %v", err)
+	}
+
+	report := VerifyBytes(t, backup)
 	for _, c := range report.Checkpoints {
 		c.View.Status.PlanID = "from-the-api"
 		s.Checkpoints = append(s.Checkpoints, *c.View)
