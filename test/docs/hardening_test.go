@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -32,15 +33,25 @@ type object struct {
 	Subjects []rbacv1.Subject    `json:"subjects"`
 }
 
-// buildOverlay runs kustomize and returns the resulting objects.
+// builtOverlays has the output of kustomize by directory.
+var builtOverlays sync.Map
+
+// buildOverlay returns the objects that kustomize builds. It builds each directory only once, so it misses later edits.
 func buildOverlay(t *testing.T, overlay string) []object {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), kubectl(t), "kustomize", overlay).Output()
-	if err != nil {
-		t.Fatalf("building %s: %v", overlay, err)
+	built, found := builtOverlays.Load(overlay)
+	if !found {
+		out, err := exec.CommandContext(t.Context(), kubectl(t), "kustomize", overlay).Output()
+		if err != nil {
+			t.Fatalf("building %s: %v", overlay, err)
+		}
+
+		built = string(out)
+		builtOverlays.Store(overlay, built)
 	}
+
 	var all []object
-	for text := range strings.SplitSeq(string(out), "\n---\n") {
+	for text := range strings.SplitSeq(built.(string), "\n---\n") {
 		if strings.Contains(text, "\nkind: HAProxyTemplateConfig\n") {
 			continue // its spec.ingress is not that of a NetworkPolicy
 		}

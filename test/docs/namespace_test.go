@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestManifests_TakeTheFleetsNamespaceFromOnePlace(t *testing.T) {
+	effort.SkipIfShort(t)
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("../../manifests")); err != nil {
 		t.Fatal(err)
