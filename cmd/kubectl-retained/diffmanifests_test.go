@@ -115,7 +115,7 @@ func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
 		object("argoproj.io/v1alpha1", "Application", "shop", "spec: {project: argo}") +
 		"---\n{kind: Kustomization, resources: [a.yaml]}\n"
 
-	for _, tc := range []struct {
+	for _, tc := range effort.Sample([]struct {
 		name, old, new string
 		code           int
 		text           string
@@ -141,7 +141,7 @@ func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
 		{"wrong case", "pathType", "pathtype", 4, "unknown field spec.rules[0].http.paths[0].pathtype;"},
 		{"no type of path", "pathType: Prefix", "pathType: null", 4, "Ingress a/a is invalid: spec.rules[0].http.paths[0].pathType is missing;"},
 		{"quoted port", "number: 80", "number: '80'", 4, "backend.service.port.number has unexpected type string"},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			expectLocalDiff(t, site, strings.Replace(site, tc.old, tc.new, 1), tc.code, tc.text)
 		})
@@ -202,13 +202,13 @@ func TestDiffManifests_ErrorsNameSettings(t *testing.T) {
 
 func TestDiffManifests_ShowsValuesAsWritten(t *testing.T) {
 	// The first annotation of each case is the one that must be shown.
-	for _, annotations := range [][]string{
+	for _, annotations := range effort.Sample([][]string{
 		{"proxy-body-size: 50m"}, {"proxy-body-size: 1536k"}, {"proxy-body-size: '1000'"}, {"proxy-send-timeout: '120'"},
 		{"limit-rps: '10'"}, {"limit-rpm: '30'"}, {"limit-connections: '7'"}, {"limit-burst-multiplier: '2'", "limit-rpm: '30'"},
 		{"enable-cors: 'true'"}, {"cors-max-age: '60'", "enable-cors: 'true'"}, {"cors-allow-origin: '*'", "enable-cors: 'true'"},
 		{"ssl-redirect: 'false'"}, {"force-ssl-redirect: 'true'"},
 		{"affinity: cookie"}, {"session-cookie-domain: x.example", "affinity: cookie"},
-	} {
+	}) {
 		t.Run(annotations[0], func(t *testing.T) {
 			want := strings.NewReplacer(": ", ": (none) -> ", "'", "").Replace(annotations[0]) + ", on x.example/"
 			expectLocalDiff(t, plainIngress, libraryTemplate(t)+nginxIngress("a/a", "x.example/", annotations...), 1, want)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 const (
@@ -31,7 +32,7 @@ func TestDiffManifests_GatewayAPI(t *testing.T) {
 	const added = "added   a.x.example@https/ -> Service web:80"
 	const detached = "detached from a listener (1):\n  * HTTPRoute a/site: "
 
-	for name, tc := range map[string]struct {
+	for name, tc := range effort.Cases(map[string]struct {
 		base, files string
 		code        int
 		text        string
@@ -61,7 +62,7 @@ func TestDiffManifests_GatewayAPI(t *testing.T) {
 		"quoted port":       {site, edited("web, port: 80", "web, port: '80'"), 4, "field spec.rules.backendRefs.port has unexpected type string"},
 		"unknown field":     {site, edited("annotations: {nginx", "annotation: {nginx"), 4, "unknown field metadata.annotation;"},
 		"Gateway of Istio":  {site, site + "---\n{apiVersion: networking.istio.io/v1, kind: Gateway, metadata: {name: mesh}}", 0, "NoChange"},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) { expectLocalDiff(t, tc.base, tc.files, tc.code, tc.text) })
 	}
 }

@@ -13,11 +13,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // A few KiB of compressed data can expand to many MiB. If all streams decoded such objects
 // concurrently, the process could run out of memory.
 func TestIngest_BoundsMemoryOfConcurrentDecoding(t *testing.T) {
+	effort.SkipIfShort(t)
 	const streams, most = 6, 4 * checkpoint.MaxValueBytes
 	text, compressed := checkpoint.EncodeContent([]byte(strings.Repeat("a", checkpoint.MaxValueBytes)), 1)
 	if !compressed || len(text) > 64<<10 {

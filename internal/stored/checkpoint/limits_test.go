@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // A compressed map of a few KiB can expand to tens of millions of entries. Summarizing it must not
 // allocate much more than its content.
 func TestSummarizeChild_MapWithShortLinesBoundsAllocation(t *testing.T) {
+	effort.SkipIfShort(t)
 	content := strings.Repeat("a\n", MaxValueBytes/2)
 	stored := StoredChild{Family: Map, Path: "maps/a.map", Text: pack([]byte(content)), Compressed: true}
 	stored.Name = "a"

@@ -35,7 +35,7 @@ func TestIsolation_HostStaysWithItsOwner(t *testing.T) {
 	requires.HAProxy(t)
 	renderer := compileLibrary(t, victimOptions{gatewayAPI: true, tls: true})
 
-	wanted := uint64(effort.Choose(*sets, min(*sets, batchSize)))
+	wanted := uint64(effort.Choose(*sets, min(*sets, shortSets)))
 	var tried uint64
 	var checked int
 	began := time.Now()

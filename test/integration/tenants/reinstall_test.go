@@ -46,7 +46,7 @@ func TestIsolation_StrangerGetsNoRequestsOfWildcardOrReinstall(t *testing.T) {
 	requires.HAProxy(t)
 	renderer := compileLibrary(t, victimOptions{gatewayAPI: true, tls: true})
 
-	wanted := uint64(effort.Choose(*sets/2, min(*sets, len(victimSites))))
+	wanted := uint64(effort.Choose(*sets/2, min(*sets, shortSets)))
 	var tried uint64
 	began := time.Now()
 	for !t.Failed() && (*duration == 0 && tried < max(wanted, 1) || time.Since(began) < *duration) {

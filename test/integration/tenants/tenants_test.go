@@ -18,11 +18,14 @@ var (
 // batchSize is the number of sets between two checks of the time and of failures.
 const batchSize = 16
 
+// shortSets limits the number of sets or histories of each test with -short.
+const shortSets = 3
+
 func TestIsolation_HostileTenantsDoNotAffectVictim(t *testing.T) {
 	t.Parallel()
 	requires.HAProxy(t)
 	victims := newVictims(t)
-	wanted := effort.Choose(*sets, min(*sets, batchSize))
+	wanted := effort.Choose(*sets, min(*sets, shortSets))
 	tried := 0
 	began := time.Now()
 	for !t.Failed() && (*duration == 0 && tried < wanted || time.Since(began) < *duration) {

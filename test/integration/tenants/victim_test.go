@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -118,7 +119,7 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 func newVictims(t *testing.T) []*victim {
 	var victims []*victim
 	var alone []*tenantSet
-	for bits := range 32 {
+	for bits := range effort.Choose(32, shortSets+1) {
 		v := newVictim(t, victimOptions{gatewayAPI: bits&1 > 0, tls: bits&2 > 0, pinned: bits&4 > 0, fallback: bits&8 > 0, defaultCertificate: bits&16 > 0})
 		victims = append(victims, v)
 		alone = append(alone, &tenantSet{victim: v})
