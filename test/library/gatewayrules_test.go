@@ -66,7 +66,7 @@ func TestGateway_HeaderValuesAreOnlyData(t *testing.T) {
 // Regression test for envoyproxy/gateway #7545.
 func TestGateway_UnsupportedRuleNeverFallsThrough(t *testing.T) {
 	p, base := startGatewayPod(t)
-	for name, rule := range effort.Cases(map[string]string{
+	for name, rule := range map[string]string{
 		"ExtensionRef":      forPath("/admin") + unknownFilter + toWeb,
 		"filter of backend": forPath("/admin") + "backendRefs: [{" + unknownFilter + "name: web, port: 80}]",
 		"unknown field":     forPath("/admin") + "login: true, " + toWeb,
@@ -75,7 +75,7 @@ func TestGateway_UnsupportedRuleNeverFallsThrough(t *testing.T) {
 		"path expression":   "matches: [{path: {type: RegularExpression, value: '/admin(/|$)(a|b)*'}}], " + toWeb,
 		"closed expression": "matches: [{path: {type: RegularExpression, value: '/admin(/|$).*'}}], " + unknownFilter + toWeb,
 		"header expression": "matches: [{path: {value: /admin}, headers: [{type: RegularExpression, name: a, value: .*}]}], " + toWeb,
-	}) {
+	} {
 		t.Log(name)
 		p.deploy(base + httpRouteYAML(2, "shop/a", hostA, toWeb, rule, forPath("/public")+replacePrefix("/")+toWeb))
 		p.expectStatuses(map[string]int{"/": 200, "/admin": 500, "/%61dmin/x": 500, "/admin/../x": 400, "/public/x": 200, "/public/admin": 403})
