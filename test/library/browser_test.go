@@ -45,7 +45,7 @@ await fetch("/report?" + result);
 func TestIngressLibrary_ChromiumOpensWebSockets(t *testing.T) {
 	browser := os.Getenv("HOLDFAST_TEST_CHROMIUM")
 	if browser == "" {
-		t.Skip("run this test with make test-browser")
+		t.Skip("run make test-haproxy")
 	}
 	// The added rule proves that the WebSockets with TLS use HTTP/2.
 	const rule = "http-request add-header CDN-Loop"

@@ -20,7 +20,7 @@ var withDjango = flag.Bool("django", false, "test with Debian's Django, gunicorn
 func startDjango(t *testing.T, server string, arguments ...string) string {
 	t.Helper()
 	if !*withDjango {
-		t.Skip("run make test-applications")
+		t.Skip("run make test-haproxy")
 	}
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 	t.Setenv("PYTHONPATH", "testdata/django")

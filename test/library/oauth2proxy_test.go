@@ -24,7 +24,7 @@ var oauth2Proxy = flag.String("oauth2-proxy", "", "path of the oauth2-proxy to t
 // The client follows the redirects of an authorization code flow, as a browser does.
 func TestIngressLibrary_SignInWithOAuth2Proxy(t *testing.T) {
 	if *oauth2Proxy == "" {
-		t.Skip("run make test-oauth2-proxy")
+		t.Skip("run make test-haproxy")
 	}
 	token := rand.String(5000) // makes oauth2-proxy split its cookie
 	provider := fmt.Sprint("http://127.0.0.1:", startLogin(t, func(w http.ResponseWriter, r *http.Request) {

@@ -74,6 +74,14 @@ var overloadCases = []overloadCase{
 	{"UploadsEndInOldWorkers", uploadsEndInOldWorkers},
 }
 
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *fullOverload {
+		effort.RunOnly(TestOverload)
+	}
+	os.Exit(m.Run())
+}
+
 // TestOverload judges each case by 40 concurrent requests of another tenant, by HAProxy's memory, and by whether the
 // overloaded Service works again afterwards.
 func TestOverload(t *testing.T) {

@@ -265,7 +265,7 @@ func startNginx(t *testing.T, servers ...string) int {
 func TestIngressLibrary_RealServersReadNoOpenPathAsProtected(t *testing.T) {
 	const maxFindings = 20
 	if *realServersFor == 0 {
-		t.Skip("run make path-readings")
+		t.Skip("run make test-haproxy")
 	}
 	for name, start := range realServers {
 		t.Run(name, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 func TestIngressLibrary_RealServersRewriteAlike(t *testing.T) {
 	const routes, maxFindings = 28, 20
 	if *realServersFor == 0 {
-		t.Skip("run make path-readings")
+		t.Skip("run make test-haproxy")
 	}
 	random := rand.New(rand.NewPCG(*realServersSeed, 0))
 	some := func(limit int, words ...string) (text string) {

@@ -26,7 +26,7 @@ var (
 func startScanTarget(t *testing.T, scanner string) (address string) {
 	t.Helper()
 	if scanner == "" {
-		t.Skip("run make test-protocols")
+		t.Skip("run make test-haproxy")
 	}
 	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)

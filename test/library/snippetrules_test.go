@@ -59,7 +59,7 @@ func TestIngressLibrary_RealServersRunSnippetsAlike(t *testing.T) {
 	effort.SkipIfShort(t)
 	const hosts, maxFindings = 120, 10
 	if *realServersFor == 0 {
-		t.Skip("run make path-readings")
+		t.Skip("run make test-haproxy")
 	}
 	random := rand.New(rand.NewPCG(*realServersSeed, 0))
 	pick := func(words ...string) string { return words[random.IntN(len(words))] }

@@ -11,15 +11,15 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// iterations returns full if HOLDFAST_TEST_FULL is set, as in "make nightly-agent", and quick
-// otherwise.
+// iterations returns full at the level Nightly, and quick otherwise.
 func iterations(full, quick int) int {
-	if os.Getenv("HOLDFAST_TEST_FULL") != "" {
+	if effort.Current() == effort.Nightly {
 		return full
 	}
 	return quick
