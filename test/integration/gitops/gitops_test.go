@@ -26,7 +26,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	os.Exit(owncluster.Cluster{Target: "test-gitops"}.Main(m.Run))
+	os.Exit(owncluster.Cluster{Target: "test-integration SUITE=gitops"}.Main(m.Run))
 }
 
 // repository holds the objects that would be in Git.
