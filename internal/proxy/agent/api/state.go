@@ -136,7 +136,6 @@ type State struct {
 	AppliedPlanStored bool                 `json:"applied_plan_stored"`
 	Files             map[string]FileState `json:"files"`
 
-	// Endpoints and Busy must never be omitted, because controllers of 0.1.0 take their absence for a missing feature.
 	Endpoints endpoints.Status `json:"endpoints"`
 	// Busy is true if the pod has enough traffic for Canary.Observe.
 	Busy bool `json:"busy"`

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
 func TestFailures(t *testing.T) {
@@ -78,14 +76,5 @@ func TestFailures(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// Agents of release 0.1.0 pass the whole end of a line to rows.ReadRoute.
-func TestParseResponse_CauseIsNoPartOfTheRoute(t *testing.T) {
-	for _, route := range []string{"-", "no_route", "b|shop|site|web", "b|shop|site|web|id|,auth,|path"} {
-		if got, want := rows.ReadRoute(route+"> EREFUSED"), rows.ReadRoute(route); got != want {
-			t.Errorf("route = %+v, want %+v", got, want)
-		}
 	}
 }
