@@ -573,7 +573,7 @@ spec:
                       threads:
                         description: |-
                           threads is the number of HAProxy's threads in each proxy. With 0, HAProxy starts one for each CPU
-                          that it may run on, regardless of the container's CPU limit. Defaults to 0.
+                          that it may run on, up to 16, regardless of the container's CPU limit. Defaults to 0.
                         format: int32
                         maximum: 64
                         minimum: 0
