@@ -68,6 +68,9 @@ func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 	if !ok {
 		return errDefaultServer
 	}
+	if c.output != nil {
+		keywords += streamed.IdleKeywords // as in the filled configuration
+	}
 
 	var addCommands, stateCommands []string
 	newServers := 0

@@ -15,6 +15,7 @@ import (
 // ParsedOutput is a configuration without streamed servers, and its references: the comments with which backends name Service
 // ports. It is immutable. A nil ParsedOutput has no references.
 type ParsedOutput struct {
+	// config has IdleKeywords on the servers that it lists.
 	config     []byte
 	references map[string]endpoints.Reference
 	// backends holds the keys of references in the order of config, and offsets has the byte offset in config at which
@@ -29,6 +30,7 @@ func ParseOutput(config []byte) (*ParsedOutput, error) {
 		return nil, nil
 	}
 
+	config = withIdleKeywords(config)
 	o := &ParsedOutput{config: config, references: make(map[string]endpoints.Reference, bytes.Count(config, []byte(endpoints.Marker)))}
 	err := endpoints.Scan(config, func(backend string, r endpoints.Reference, end int) {
 		o.references[backend] = r
@@ -76,7 +78,7 @@ type serverLines struct {
 //
 //	backend shop
 //	    # holdfast:service web/shop:http limit=3000
-//	    server srv-10-0-0-5-80 10.0.0.5:80 weight 1   (inserted)
+//	    server srv-10-0-0-5-80 10.0.0.5:80 weight 1 pool-purge-delay 200ms   (inserted)
 func (o *ParsedOutput) fill(serversOf func(backend string) endpoints.Answer, cache map[string]serverLines) []byte {
 	size := len(o.config)
 	for _, name := range o.backends {
@@ -105,11 +107,16 @@ func (o *ParsedOutput) fill(serversOf func(backend string) endpoints.Answer, cac
 	return append(filled, o.config[copied:]...)
 }
 
-// Derives reports whether filled is this output with nothing but streamed servers added.
+// Derives reports whether filled is this output with nothing but streamed servers and IdleKeywords added. An
+// agent of release 0.2.0 fills it without those keywords.
 func (o *ParsedOutput) Derives(filled []byte) bool {
+	if o == nil {
+		return false
+	}
+
 	found := parseFilled(filled)
-	return o != nil &&
-		bytes.Equal(filled, o.fill(func(backend string) endpoints.Answer { return found[backend] }, map[string]serverLines{}))
+	want := o.fill(func(backend string) endpoints.Answer { return found[backend] }, map[string]serverLines{})
+	return bytes.Equal(filled, want) || bytes.Equal(filled, bytes.ReplaceAll(want, []byte(IdleKeywords), nil))
 }
 
 // parseFilled returns the streamed servers of a filled configuration, by backend. The text does not show the state
@@ -160,7 +167,7 @@ type server struct {
 
 // arguments returns the text after the name, both on a "server" line and in an "add server" command.
 func (s server) arguments(settings string) string {
-	return strings.TrimSpace(fmt.Sprintf("%s weight %d %s", s.address, s.weight, settings))
+	return strings.TrimSpace(fmt.Sprintf("%s weight %d %s", s.address, s.weight, settings)) + IdleKeywords
 }
 
 // servers returns the servers for an answer. It skips duplicate addresses, which HAProxy would reject.

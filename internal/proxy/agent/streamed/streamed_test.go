@@ -112,7 +112,7 @@ func FuzzDerives(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	allowed := regexp.MustCompile(`^` + config + `(    server srv-([-0-9a-f]+|none-ready) [\[\]0-9a-f.:]+ weight [01] proto h2\n)*$`)
+	allowed := regexp.MustCompile(`^` + config + `(    server srv-([-0-9a-f]+|none-ready) [\[\]0-9a-f.:]+ weight [01] proto h2(` + IdleKeywords + `)?\n)*$`)
 	f.Fuzz(func(t *testing.T, filled string) {
 		if o.Derives([]byte(filled)) && !allowed.MatchString(filled) {
 			t.Errorf("accepted %q", filled)
