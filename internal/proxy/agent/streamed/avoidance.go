@@ -177,7 +177,7 @@ func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queu
 func (w *worker) avoidedPods() map[types.NamespacedName]int {
 	counts := map[types.NamespacedName]int{}
 	for b := range w.active {
-		if count := len(b.avoidance.avoided(b.want.Ready)); count > 0 {
+		if count := len(b.disabled()) + len(b.avoidance.avoided(b.usable().Ready)); count > 0 {
 			service := types.NamespacedName{Namespace: b.reference.Namespace, Name: b.reference.Service}
 			counts[service] = max(counts[service], count)
 		}

@@ -2,8 +2,11 @@ package streamed
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
@@ -22,6 +25,20 @@ type backend struct {
 	// draining holds the removed servers that still had requests, by name.
 	draining  map[string]*drainingServer
 	avoidance avoidance
+	// down is worker.down if the backend uses HTTP/2, and otherwise nil.
+	down sets.Set[netip.AddrPort]
+}
+
+// wantedServers returns the servers that the worker should have. Those that get new sessions come first.
+func (b *backend) wantedServers() []server {
+	list := servers(b.avoidance.apply(b.usable()))
+
+	// With the weight 0, a server would still get the requests that a cookie binds to it.
+	for _, s := range servers(endpoints.Answer{Ready: b.disabled()}) {
+		s.state = haproxy.ServerMaintenance
+		list = append(list, s)
+	}
+	return list
 }
 
 // commands returns the runtime commands that turn the worker's servers into the wanted ones. Replacing a server takes:
@@ -41,12 +58,13 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 		extra[s.Name] = s
 	}
 
-	for _, want := range servers(b.avoidance.apply(b.want)) {
+	for _, want := range b.wantedServers() {
 		name := b.name + "/" + want.name
 		got, exists := extra[want.name]
 		delete(extra, want.name)
+		setState := "set server " + name + " state " + string(want.state)
 		if !exists {
-			commands = append(commands, "add server "+name+" "+want.arguments(b.reference.Settings), "set server "+name+" state ready")
+			commands = append(commands, "add server "+name+" "+want.arguments(b.reference.Settings), setState)
 			continue
 		}
 		if got.Address != want.address {
@@ -55,8 +73,8 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 		if got.Weight != want.weight {
 			commands = append(commands, fmt.Sprintf("set server %s weight %d", name, want.weight))
 		}
-		if got.State != haproxy.ServerReady {
-			commands = append(commands, "set server "+name+" state ready")
+		if got.State != want.state {
+			commands = append(commands, setState)
 		}
 	}
 
@@ -91,7 +109,7 @@ func (b *backend) isDue(now time.Time) bool {
 
 // isQuiet reports whether nothing about the backend can become due, or must be reported.
 func (b *backend) isQuiet() bool {
-	return len(b.draining) == 0 && b.rejections == 0 && b.avoidance.len() == 0 && b.want.Omitted == 0
+	return len(b.draining) == 0 && b.rejections == 0 && b.avoidance.len() == 0 && len(b.disabled()) == 0 && b.want.Omitted == 0
 }
 
 // index holds the backends of an output.
@@ -99,12 +117,16 @@ type index struct {
 	byName      map[string]*backend
 	byKey       map[endpoints.Key][]*backend
 	byNamespace map[string][]*backend
+	// http2 has the backends whose pods are checked. See runChecks.
+	http2 []*backend
 }
 
 // newIndex reuses each of the previous backends whose reference is unchanged. The caller must then call divideLimit.
 func newIndex(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answer, previous map[string]*backend) index {
 	count := len(o.Backends())
-	x := index{make(map[string]*backend, count), make(map[endpoints.Key][]*backend, count), map[string][]*backend{}}
+	x := index{
+		byName: make(map[string]*backend, count), byKey: make(map[endpoints.Key][]*backend, count), byNamespace: map[string][]*backend{},
+	}
 	for _, name := range o.Backends() {
 		r := o.references[name]
 		b := previous[name]
@@ -115,6 +137,9 @@ func newIndex(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answer, previ
 		x.byName[name] = b
 		x.byKey[r.Key] = append(x.byKey[r.Key], b)
 		x.byNamespace[r.Namespace] = append(x.byNamespace[r.Namespace], b)
+		if usesHTTP2(r) {
+			x.http2 = append(x.http2, b)
+		}
 	}
 	return x
 }

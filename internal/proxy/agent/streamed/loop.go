@@ -28,6 +28,7 @@ func (u *Updater) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	group.Go(func() { u.follower.Run(ctx) })
+	group.Go(func() { u.runChecks(ctx) })
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	var retryTimer <-chan time.Time
@@ -113,6 +114,7 @@ func (u *Updater) identifyWorker(conn *haproxy.Conn) error {
 		return err
 	}
 
+	nextWorker.down = u.worker.down
 	nextWorker.start(trackedOutput, u.answers, actualServers)
 	u.worker = nextWorker
 	return nil

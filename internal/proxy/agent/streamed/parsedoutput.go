@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
 
 // ParsedOutput is a configuration without streamed servers, and its references: the comments with which backends name Service
@@ -163,6 +164,7 @@ type server struct {
 	address netip.AddrPort
 	// weight is 0 or 1. With 0, HAProxy sends only the requests that a cookie or a stick table binds to the server.
 	weight int
+	state  haproxy.ServerState
 }
 
 // arguments returns the text after the name, both on a "server" line and in an "add server" command.
@@ -177,7 +179,7 @@ func servers(answer endpoints.Answer) []server {
 	add := func(addresses []netip.AddrPort, weight int) {
 		for _, at := range addresses {
 			if !seen[at] {
-				list = append(list, server{name: endpoints.ServerName(at), address: at, weight: weight})
+				list = append(list, server{name: endpoints.ServerName(at), address: at, weight: weight, state: haproxy.ServerReady})
 			}
 
 			seen[at] = true
@@ -186,7 +188,7 @@ func servers(answer endpoints.Answer) []server {
 	add(answer.Ready, 1)
 	add(answer.Terminating, 0)
 	if answer.NoneReady {
-		list = append(list, server{name: endpoints.NoneReadyServer, address: endpoints.NoneReadyAddress})
+		list = append(list, server{name: endpoints.NoneReadyServer, address: endpoints.NoneReadyAddress, state: haproxy.ServerReady})
 	}
 	return list
 }

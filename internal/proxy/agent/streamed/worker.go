@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
@@ -44,6 +46,8 @@ type worker struct {
 	awaited map[*backend]bool
 	// active has every backend that is not backend.isQuiet, so that a tick need not visit the others.
 	active map[*backend]bool
+	// down has the addresses that have failed their last check. The next worker inherits it, and it is never modified.
+	down sets.Set[netip.AddrPort]
 	// drift describes a change by someone else, until Updater.Audit returns it.
 	drift string
 }
@@ -60,6 +64,7 @@ func newWorker(config *Config, info haproxy.WorkerInfo) *worker {
 func (w *worker) start(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answer, actual map[string][]haproxy.Server) {
 	w.output = o
 	w.index = newIndex(o, answers, nil)
+	w.setDown(w.down)
 	for _, backends := range w.byNamespace {
 		divideLimit(backends) // sets the wanted servers of each backend
 	}
@@ -83,6 +88,7 @@ func (w *worker) switchTo(o *ParsedOutput, answers map[endpoints.Key]endpoints.A
 	previous := w.byName
 	w.output = o
 	w.index = newIndex(o, answers, previous)
+	w.setDown(w.down)
 	maps.DeleteFunc(w.unapplied, func(b *backend, _ time.Time) bool { return !w.has(b) })
 	maps.DeleteFunc(w.active, func(b *backend, _ bool) bool { return !w.has(b) })
 	maps.DeleteFunc(w.awaited, func(b *backend, _ bool) bool { return !w.has(b) })
