@@ -32,6 +32,8 @@ type Agent struct {
 	// master is the real HAProxy, and deployed is the plan of the last call of Deploy.
 	master   *exec.Cmd
 	deployed *plan.Plan
+	// renderSeq is that of the last call of Try. A rejected output has used up its number too.
+	renderSeq uint64
 }
 
 // Start creates a pod with the given HAProxy binary, and waits until its agent responds. The pod is stopped when the test ends.

@@ -61,6 +61,16 @@ func (a *Agent) startMaster(haproxy string) {
 // Deploy applies an output, with runtime operations if possible, and reports whether HAProxy reloaded.
 func (a *Agent) Deploy(output *checkpoint.Output) (reloaded bool) {
 	a.t.Helper()
+	result := a.Try(output, nil)
+	if !result.OK {
+		a.t.Fatalf("the agent rejected the output: %+v", result.Error)
+	}
+	return result.Mode == api.OutcomeReload
+}
+
+// Try applies an output, with a canary unless that is nil, and returns the agent's verdict.
+func (a *Agent) Try(output *checkpoint.Output, canary *api.Canary) *api.Result {
+	a.t.Helper()
 	state, err := a.client.State(a.t.Context(), a.Target(), client.StateOptions{})
 	check(a.t, err)
 	encoded, err := output.EncodedPlan()
@@ -69,15 +79,17 @@ func (a *Agent) Deploy(output *checkpoint.Output) (reloaded bool) {
 	for _, artifact := range output.Artifacts {
 		parts[artifact.RuntimePath] = artifact.Content
 	}
+	a.renderSeq = max(a.renderSeq, state.AppliedToken.RenderSeq) + 1
 	manifest := api.Manifest{
 		IdentityVersion: api.IdentityVersion, PlanID: output.PlanID(), PlanProof: api.PlanProof(encoded), PlanSchemaVersion: api.PlanSchemaVersion,
-		Token: api.Token{LeaderEpoch: 1, RenderSeq: state.AppliedToken.RenderSeq + 1}, Mode: api.ModeAuto,
+		Token: api.Token{LeaderEpoch: 1, RenderSeq: a.renderSeq}, Mode: api.ModeAuto,
 		ExpectedPrevPlanID: state.AppliedPlanID, ExpectedPrevPlanProof: state.AppliedPlanProof, ExpectedPrevToken: state.AppliedToken,
+		Canary: canary,
 	}
 	for _, f := range output.Plan.Files {
 		manifest.Files = append(manifest.Files, api.Declare(api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange}, parts[f.Path]))
 	}
-	if a.deployed != nil {
+	if a.deployed != nil && canary == nil {
 		ops, ok := plan.DiffOperations(a.deployed, output.Plan, slices.Collect(maps.Keys(plan.FindCRTLists(output.Configuration)))...)
 		if ok && state.SupportsOps(ops) {
 			manifest.InPlaceOps = true
@@ -86,11 +98,10 @@ func (a *Agent) Deploy(output *checkpoint.Output) (reloaded bool) {
 	}
 	result, err := a.client.Apply(a.t.Context(), a.Target(), client.ApplyRequest{Manifest: manifest, Plan: encoded, Parts: parts})
 	check(a.t, err)
-	if !result.OK {
-		a.t.Fatalf("the agent rejected the output: %+v", result.Error)
+	if result.OK {
+		a.deployed = output.Plan
 	}
-	a.deployed = output.Plan
-	return result.Mode == api.OutcomeReload
+	return result
 }
 
 // PreStop runs the agent's preStop hook until cancel is called or the test ends.

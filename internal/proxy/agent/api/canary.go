@@ -41,7 +41,8 @@ type Canary struct {
 
 // UsualTraffic describes the requests that a pod forwarded to applications before a trial.
 type UsualTraffic struct {
-	// Share is their part, from 0 to 1, of the requests that HAProxy forwarded or refused.
+	// Share is their part, from 0 to 1, of the requests that HAProxy forwarded or refused. If the trial knows the
+	// clients' addresses, each address has the same weight in this share and in that of the Observation.
 	Share float64 `json:"share"`
 	// Rate is their number per second.
 	Rate float64 `json:"rate"`

@@ -15,7 +15,7 @@ var errLocksOut = errors.New("HAProxy refuses most of the traffic that it forwar
 
 // trafficTrial is the part of a canary that watches real traffic.
 type trafficTrial struct {
-	usual api.UsualTraffic
+	usual traffic.Baseline
 	// mustForward means that the trial does not pass unless it forwards a request, because an earlier trial has failed.
 	// It is false if the previous output refuses all visitors too.
 	mustForward bool
@@ -31,13 +31,13 @@ func (a *agent) newTrafficTrial(ctx context.Context, up *upload, before traffic.
 		return nil, nil
 	}
 
-	t := &trafficTrial{usual: before.Usual(), canceled: ctx.Done(), shutdown: up.shutdown}
+	t := &trafficTrial{usual: before.Baseline(), canceled: ctx.Done(), shutdown: up.shutdown}
 	isRepeat := request.Earlier.Rate > 0
 	if !isRepeat {
 		return t, nil
 	}
 	if !before.IsBusy() {
-		t.usual = request.Earlier
+		t.usual = traffic.EarlierBaseline(request.Earlier)
 	}
 
 	control := make([]traffic.Counts, api.ControlTime/time.Second)
@@ -50,12 +50,9 @@ func (a *agent) newTrafficTrial(ctx context.Context, up *upload, before traffic.
 		control[second] = a.traffic.History.Total().Since(start)
 	}
 
-	share, applies := before.ControlShare(control, t.usual.Rate)
-	if applies {
-		t.usual.Share = min(t.usual.Share, share)
-	}
-
-	t.mustForward = !applies || share > 0
+	usual, refusesAll := t.usual.AfterControl(before, control)
+	t.usual = usual
+	t.mustForward = !refusesAll
 	return t, nil
 }
 
@@ -87,7 +84,7 @@ func (a *agent) observeTraffic(ctx context.Context, t *trafficTrial, loaded hapr
 		total := a.traffic.History.Total()
 		trial = append(trial, total.Since(previous))
 		previous = total
-		seen, locksOut := traffic.Judge(t.usual, trial)
+		seen, locksOut := t.usual.Judge(trial)
 		switch {
 		case a.terminating.Load():
 			return nil, errors.New("the pod is shutting down")
