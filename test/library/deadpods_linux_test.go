@@ -175,9 +175,11 @@ func TestDeadPods_GetNoHTTP2Calls(t *testing.T) {
 	s.awaitAvoided(1)
 	s.expectCallsTo("one refuses", 1, 2)
 
-	s.generation++
-	s.deploy(s.objects)
-	s.expectCallsTo("after a reload", 1, 2)
+	for range 3 { // A check could follow one reload by chance.
+		s.generation++
+		s.deploy(s.objects)
+		s.expectCallsTo("after a reload", 1, 2)
+	}
 
 	s.change((*mortalPod).dropConnections, 1)
 	s.awaitAvoided(2)
