@@ -100,7 +100,7 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 		}
 	}
 
-	if !strings.Contains(code, "/") {
+	if !mayHaveAbsolutePath(code) {
 		return nil
 	}
 
@@ -110,6 +110,17 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 		}
 	}
 	return nil
+}
+
+// mayHaveAbsolutePath is a fast test for absolutePath. It is false for the many lines that only name a relative
+// path, such as maps/hosts.map.
+func mayHaveAbsolutePath(code string) bool {
+	for i := range len(code) {
+		if code[i] == '/' && (i == 0 || code[i-1] < 'a' || code[i-1] > 'z') {
+			return true
+		}
+	}
+	return false
 }
 
 // isManaged reports whether an absolute path points to a file that the agent manages: it is below

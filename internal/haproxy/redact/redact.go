@@ -8,6 +8,7 @@ package redact
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -56,7 +57,8 @@ var (
 	// keywordList matches HAProxy's list of all keywords that a directive accepts, if it has more than twelve.
 	keywordList = regexp.MustCompile(`\b(expects|supports) '[\w.()*<>-]+'(?:,? (?:and |or )?'[\w.()*<>-]+'){12,}`)
 	// credential matches a credential that is written literally in a template.
-	credential = regexp.MustCompile(`(?i)\b(?:password|auth|bearer|basic)\\?[ \t]+[^\s{]+`)
+	credential      = regexp.MustCompile(`(?i)\b(?:` + strings.Join(credentialWords, "|") + `)\\?[ \t]+[^\s{]+`)
+	credentialWords = []string{"PASSWORD", "AUTH", "BEARER", "BASIC"}
 	// unquote removes the characters that HAProxy removes when it parses a word.
 	unquote = strings.NewReplacer(`"`, "", `'`, "", `\`, "")
 )
@@ -72,9 +74,24 @@ type Filter struct {
 // the names of objects, and private the content of Secrets and HTTP resources.
 func ForTemplate(public, private []string) *Filter {
 	return &Filter{
-		public:  strings.ToLower(vocabulary + "\n" + credential.ReplaceAllString(strings.Join(public, "\n"), "\n")),
+		public:  strings.ToLower(vocabulary + "\n" + withoutCredentials(strings.Join(public, "\n"))),
 		private: strings.ToLower(strings.Join(private, "\n")),
 	}
+}
+
+// withoutCredentials replaces each match of credential with a newline. It searches only the lines that have one of
+// the expression's words, because a search of a whole template takes milliseconds.
+func withoutCredentials(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		upper := strings.ToUpper(line)
+		if slices.ContainsFunc(credentialWords, func(word string) bool { return strings.Contains(upper, word) }) {
+			line = credential.ReplaceAllString(line, "\n")
+		}
+
+		out.WriteString(line)
+	}
+	return out.String()
 }
 
 // ForOutput returns a Filter for HAProxy's messages about an output. Everything in the output is

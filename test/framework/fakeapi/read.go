@@ -2,11 +2,12 @@ package fakeapi
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -32,9 +33,7 @@ func (s *Server) get(r *request) (apiResponse, error) {
 		return apiResponse{}, notFound(r)
 	}
 	if r.MetadataOnly {
-		var body bytes.Buffer
-		writeMetadata(&body, o.encoded)
-		return apiResponse{code: http.StatusOK, contentType: jsonType, body: body.Bytes()}, nil
+		return apiResponse{code: http.StatusOK, contentType: jsonType, body: o.partialMetadata()}, nil
 	}
 	return objectResponse(http.StatusOK, o), nil
 }
@@ -69,10 +68,8 @@ func (s *Server) list(r *request) (apiResponse, error) {
 	}
 	var body bytes.Buffer
 	head := r.kind.listHead
-	writeItem := r.kind.writeItem
 	if r.MetadataOnly {
 		head = []byte(metadataListHead)
-		writeItem = writeMetadata
 	}
 	body.Write(head)
 	body.WriteString(strconv.FormatInt(s.version, 10))
@@ -86,7 +83,11 @@ func (s *Server) list(r *request) (apiResponse, error) {
 			body.WriteByte(',')
 		}
 		first = false
-		writeItem(&body, o.encoded)
+		if r.MetadataOnly {
+			body.Write(o.partialMetadata())
+		} else {
+			r.kind.writeItem(&body, o.encoded)
+		}
 	}
 	body.WriteString("]}\n")
 	return apiResponse{code: http.StatusOK, contentType: jsonType, body: body.Bytes()}, nil
@@ -94,15 +95,20 @@ func (s *Server) list(r *request) (apiResponse, error) {
 
 const metadataListHead = `{"kind":"PartialObjectMetadataList","apiVersion":"meta.k8s.io/v1","metadata":{"resourceVersion":"`
 
-// writeMetadata writes an encoded object as an item of a PartialObjectMetadataList.
-func writeMetadata(body *bytes.Buffer, encoded []byte) {
-	var object struct {
-		Metadata json.RawMessage `json:"metadata"`
+// partialMetadata returns the object encoded as a PartialObjectMetadata. The caller must hold the store's lock.
+func (o *storedObject) partialMetadata() []byte {
+	if o.partial != nil {
+		return o.partial
 	}
-	if err := json.Unmarshal(encoded, &object); err != nil {
+
+	var object struct {
+		Metadata jsontext.Value `json:"metadata"`
+	}
+	if err := json.Unmarshal(o.encoded, &object); err != nil {
 		panic(fmt.Sprintf("decoding a stored object: %v", err))
 	}
-	fmt.Fprintf(body, `{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/v1","metadata":%s}`, object.Metadata)
+	o.partial = fmt.Appendf(nil, `{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/v1","metadata":%s}`, []byte(object.Metadata))
+	return o.partial
 }
 
 // checkListVersion rejects a resourceVersion that the current state does not satisfy. The server

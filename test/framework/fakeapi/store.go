@@ -22,8 +22,9 @@ type storedObject struct {
 	meta    metav1.Object
 	encoded []byte
 	version int64
-	// tree is computed lazily, under the store's lock.
-	tree map[string]any
+	// tree and partial are computed lazily, under the store's lock.
+	tree    map[string]any
+	partial []byte
 }
 
 // asMap returns the object as unstructured JSON. The caller must hold the store's lock.
