@@ -98,11 +98,8 @@ func (s *scenario) expectRecoverable(want string) {
 }
 
 func TestDelta_NewPodStartsAfterCrashAtEveryRequest(t *testing.T) {
-	stride := 1
-	if testing.Short() {
-		stride = 11
-	}
-	for updated := range 3 {
+	stride := effort.Choose(1, 11)
+	for _, updated := range effort.Choose([]int{0, 1, 2}, []int{1}) {
 		t.Run(fmt.Sprint(updated, " pods updated"), func(t *testing.T) {
 			requests := 0
 			for crashed := true; crashed && !t.Failed(); requests += stride {
@@ -257,7 +254,7 @@ func TestDelta_StartsNoPod(t *testing.T) {
 			s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused})
 		}},
 	}
-	for name, tc := range tests {
+	for name, tc := range effort.Cases(tests) {
 		t.Run(name, func(t *testing.T) {
 			runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 				s.changeWithoutCheckpoint("two")

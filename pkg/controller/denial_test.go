@@ -30,8 +30,8 @@ func (s *scenario) failOverWithoutSecrets(prefix string) (allow func()) {
 }
 
 func TestForbiddenSecrets_ProvenTemplateIsRestoredLater(t *testing.T) {
-	for _, prefix := range []string{"", inputstore.KeySecretName, inputSecretPrefix} {
-		for _, denied := range []time.Duration{5 * time.Second, 90 * time.Second} {
+	for _, prefix := range effort.Sample([]string{"", inputstore.KeySecretName, inputSecretPrefix}) {
+		for _, denied := range effort.Sample([]time.Duration{5 * time.Second, 90 * time.Second}) {
 			t.Run(fmt.Sprintf("%s* for %s", prefix, denied), func(t *testing.T) {
 				runScenario(t, func(_ *testing.T, s *scenario) {
 					s.startSites()

@@ -18,6 +18,7 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
@@ -114,25 +115,25 @@ func (in *installation) start(name string, edits ...func(*Options)) *process {
 	for _, edit := range edits {
 		edit(&options)
 	}
-	c, err := Assemble(options,
-		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents, Library: in.library}, prometheus.NewRegistry())
-	in.must(err)
+
+	parts := Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents, Library: in.library, SizeLimit: in.sizeLimit}
 	if !in.realPacing {
-		c.rendering.MinCheckpointInterval = throttle
-	}
-	if in.sizeLimit > 0 {
-		c.rendering.SizeLimit = in.sizeLimit
+		parts.MinCheckpointInterval = throttle
 	}
 	if in.objects != nil {
-		c.dynamic = in.objects.client
-		c.discovery = objectDiscovery{c.discovery, in.objects}
+		parts.Dynamic = in.objects.client
+		parts.Discovery = objectDiscovery{discovery.ToDiscoveryInterfaceWithContext(discovery.NewDiscoveryClientForConfigOrDie(parts.Config)), in.objects}
 	}
+	registry := prometheus.NewRegistry()
+	c, err := Assemble(options, parts, registry)
+	in.must(err)
+
 	logger := klog.Logger{}
 	if os.Getenv("HOLDFAST_TEST_LOG") != "" {
 		logger = funcr.New(func(_, args string) { fmt.Println(time.Now().Format("15:04:05.000"), name, args) }, funcr.Options{Verbosity: 2})
 	}
 	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logger))
-	p := &process{name: name, health: c.replica.Health, metrics: c.replica.Metrics, registry: c.registry, stop: cancel, done: make(chan struct{})}
+	p := &process{name: name, health: c.Health(), metrics: c.Metrics(), registry: registry, stop: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		p.err = c.Work(ctx)

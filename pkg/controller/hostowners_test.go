@@ -29,7 +29,7 @@ func (s *tenants) contestShop() (isOwnedByShop func(files) bool) {
 func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		isOwnedByShop := s.contestShop()
-		for _, d := range []disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
+		for _, d := range effort.Sample([]disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases}) {
 			d.do(s)
 			s.within(0, "shop has its host after: "+d.name, isOwnedByShop)
 			pass(2 * throttle)
@@ -37,7 +37,7 @@ func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
 		s.remove("Ingress", "shop/web")
 		isFree := func(f files) bool { return !f.routes("shop.example/", "shop") && !f.routes("shop.example/", "blog") }
 		s.within(promptly, "nobody has the released host", isFree)
-		for _, d := range []disruption{newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
+		for _, d := range effort.Sample([]disruption{newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases}) {
 			pass(2 * throttle)
 			d.do(s)
 			s.within(0, "blog stays refused after: "+d.name, isFree)

@@ -110,7 +110,7 @@ func TestPin_RestoresDeletedIngressesAfterBurst(t *testing.T) {
 		name := s.firstCheckpoint()
 		s.remove("Ingress", "shop/web")
 		s.remove("Secret", "shop/tls")
-		for i := range 30 {
+		for i := range effort.Choose(30, 5) {
 			pass(2 * time.Second)
 			s.setAdminIngress(fmt.Sprintf("nginx.ingress.kubernetes.io/proxy-read-timeout: '%d'", i+1))
 		}

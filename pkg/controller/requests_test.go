@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -28,7 +29,8 @@ func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 			t.Errorf("rehearsal = %+v, want one with the answer yes", got)
 		}
 		in.server.ResetRequests()
-		pass(time.Hour)
+		idle := effort.Choose(time.Hour, 10*time.Minute)
+		pass(idle)
 		writes := map[string]int{}
 		writers := map[string]bool{}
 		for _, r := range in.server.Requests() {
@@ -39,12 +41,13 @@ func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 		}
 		renewals := writes["update leases web-leader"]
 		delete(writes, "update leases web-leader")
-		if diff := cmp.Diff(map[string]int{"update leases web-report": 240}, writes); diff != "" {
+		if diff := cmp.Diff(map[string]int{"update leases web-report": int(idle / (15 * time.Second))}, writes); diff != "" {
 			t.Errorf("writes beside renewals (-want +got):\n%s", diff)
 		}
 		// One renewal per retry period of two seconds.
-		if renewals < 1500 || renewals > 1801 || len(writers) != 1 {
-			t.Errorf("%d renewals in an hour by %d processes", renewals, len(writers))
+		periods := int(idle / (2 * time.Second))
+		if renewals < periods*5/6 || renewals > periods+1 || len(writers) != 1 {
+			t.Errorf("%d renewals in %s by %d processes", renewals, idle, len(writers))
 		}
 	})
 }

@@ -53,7 +53,7 @@ func (s *tenants) countRejections() func() []int {
 }
 
 func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
-	for _, proxies := range effort.Choose([]int{1, 3}, []int{3}) {
+	for _, proxies := range effort.Choose([]int{1, 3}, []int{1}) {
 		t.Run(fmt.Sprint("proxies=", proxies), func(t *testing.T) {
 			inBothModes(t, func(t *testing.T, s *tenants) {
 				for len(s.proxies) < proxies {
@@ -79,7 +79,7 @@ func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
 					t.Errorf("rejections by pod rose from %v to %v, although the object is unchanged", before, after)
 				}
 
-				for _, d := range []disruption{sameLeader, newLeader, crashedLeader} {
+				for _, d := range effort.Choose([]disruption{sameLeader, newLeader, crashedLeader}, []disruption{crashedLeader}) {
 					d.do(s)
 					s.occupyPort(s.addProxy())
 					s.expectUp(10*time.Second, "shop")

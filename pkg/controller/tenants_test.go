@@ -75,10 +75,10 @@ func runTenants(t *testing.T, test func(t *testing.T, s *tenants)) {
 	})
 }
 
-// inBothModes runs a test in the default mode and in strict mode.
+// inBothModes runs a test in the default mode and, without -short, in strict mode.
 func inBothModes(t *testing.T, test func(t *testing.T, s *tenants)) {
 	t.Helper()
-	for _, strict := range []bool{false, true} {
+	for _, strict := range effort.Choose([]bool{false, true}, []bool{false}) {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			runTenants(t, func(t *testing.T, s *tenants) {
 				s.spec.Recovery.Strict = strict
