@@ -43,6 +43,10 @@ var Schema = sync.OnceValue(func() *schema.Structural {
 	return structural
 })
 
+var validator = sync.OnceValue(func() validation.SchemaValidator {
+	return validation.NewSchemaValidatorFromOpenAPI(Schema().ToKubeOpenAPI())
+})
+
 var rules = sync.OnceValue(func() *cel.Validator { return cel.NewValidator(Schema(), true, celconfig.PerCallLimit) })
 
 // WithDefaults returns a copy of an unstructured template that has the CRD's defaults, and no null fields.
@@ -67,7 +71,7 @@ func Validate(ctx context.Context, spec, previous any) error {
 		problems = append(problems, path+": unknown field; correct its name, or use the plugin of a release that has it")
 	}
 
-	errs := validation.ValidateCustomResource(nil, template, validation.NewSchemaValidatorFromOpenAPI(Schema().ToKubeOpenAPI()))
+	errs := validation.ValidateCustomResource(nil, template, validator())
 	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, Schema(), template)...)
 	if len(errs) == 0 { // the rules rely on the types and sizes
 		errs, _ = rules().Validate(ctx, nil, Schema(), template, old, celconfig.RuntimeCELCostBudget)
