@@ -1,8 +1,6 @@
-package controller
+package controller_test
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,17 +8,16 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -28,25 +25,25 @@ import (
 // churnScenario has a fleet whose listed server changes every two seconds, and a critical HTTP resource
 // that a new leader cannot render without.
 type churnScenario struct {
-	*scenario
+	*Scenario
 	changes int
 }
 
 func runChurnScenario(t *testing.T, strict bool, test func(t *testing.T, s *churnScenario)) {
 	t.Helper()
-	runScenario(t, func(t *testing.T, base *scenario) {
-		s := &churnScenario{scenario: base}
-		s.spec.Recovery.Strict = strict
-		s.spec.Maps = version(1).Maps
-		s.spec.Files = version(1).Files
-		s.spec.HAProxyConfig.Template += "# {{ http \"list\" }}\n"
-		s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"list": {URL: "https://lists.example.org/list", Critical: true, Retain: new(false)}}
-		s.spec.WatchedResources["shared"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets", Namespaces: []string{"platform"}}
-		s.spec.HAProxyConfig.Template += `{{ $_ := required "no Secret" (resource "shared" "platform" "auth") }}`
-		s.put("Secret", "platform/auth", map[string]any{})
-		s.web.serve("/list", "one")
-		s.setEndpoint(s.address())
-		s.restart()
+	RunScenario(t, func(t *testing.T, base *Scenario) {
+		s := &churnScenario{Scenario: base}
+		s.Spec.Recovery.Strict = strict
+		s.Spec.Maps = Version(1).Maps
+		s.Spec.Files = Version(1).Files
+		s.Spec.HAProxyConfig.Template += "# {{ http \"list\" }}\n"
+		s.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"list": {URL: "https://lists.example.org/list", Critical: true, Retain: new(false)}}
+		s.Spec.WatchedResources["shared"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets", Namespaces: []string{"platform"}}
+		s.Spec.HAProxyConfig.Template += `{{ $_ := required "no Secret" (resource "shared" "platform" "auth") }}`
+		s.Put("Secret", "platform/auth", map[string]any{})
+		s.Web.Serve("/list", "one")
+		s.SetEndpoint(s.address())
+		s.Restart()
 		test(t, s)
 	})
 }
@@ -59,76 +56,53 @@ func (s *churnScenario) address() string {
 func (s *churnScenario) churn(count int) {
 	for range count {
 		s.changes++
-		s.setEndpoint(s.address())
-		pass(2 * time.Second)
+		s.SetEndpoint(s.address())
+		Pass(2 * time.Second)
 	}
 }
 
 // recoverPod starts a controller that cannot render, and returns a new pod.
-func (s *churnScenario) recoverPod() *proxyPod {
-	s.web.serve("/list", "")
-	s.launch()
-	pass(time.Minute)
-	pod := s.addPod()
-	pass(10 * time.Second)
+func (s *churnScenario) recoverPod() *ProxyPod {
+	s.Web.Serve("/list", "")
+	s.Launch()
+	Pass(time.Minute)
+	pod := s.AddPod()
+	Pass(10 * time.Second)
 	return pod
 }
 
-func (s *churnScenario) expectRecovered(pod *proxyPod) {
-	s.t.Helper()
-	if diff := cmp.Diff([]string{"recovered " + s.intent().PlanID}, pod.loaded()); diff != "" || !pod.serves(s.address()+":80") {
-		s.t.Errorf("the new pod must serve %s; loaded outputs (-want +got):\n%s\nrehearsal: %+v", s.address(), diff, s.report().Rehearsal)
+func (s *churnScenario) expectRecovered(pod *ProxyPod) {
+	s.T.Helper()
+	if diff := cmp.Diff([]string{"recovered " + s.Intent().PlanID}, pod.Loaded()); diff != "" || !pod.Serves(s.address()+":80") {
+		s.T.Errorf("the new pod must serve %s; loaded outputs (-want +got):\n%s\nrehearsal: %+v", s.address(), diff, s.Report().Rehearsal)
 	}
 }
 
-func (s *churnScenario) expectRefused(pod *proxyPod, reason checkpoint.Reason) {
-	s.t.Helper()
-	if r := s.report().Rehearsal; len(pod.loaded()) > 0 || r == nil || r.Reason != string(reason) {
-		s.t.Errorf("the new pod loaded %q and the rehearsal says %+v; want no output and the reason %s", pod.loaded(), r, reason)
+func (s *churnScenario) expectRefused(pod *ProxyPod, reason checkpoint.Reason) {
+	s.T.Helper()
+	if r := s.Report().Rehearsal; len(pod.Loaded()) > 0 || r == nil || r.Reason != string(reason) {
+		s.T.Errorf("the new pod loaded %q and the rehearsal says %+v; want no output and the reason %s", pod.Loaded(), r, reason)
 	}
 }
 
-// verify runs the plugin's verification on the stored objects. Its views are those of the API server.
-func (in *installation) verify() *source.Report {
-	in.t.Helper()
-	var items []map[string]any
-	for _, resource := range []string{"haproxytemplateconfigs", "haproxycfgs", "haproxymapfiles", "haproxygeneralfiles", "leases", "secrets"} {
-		items = append(items, in.server.Objects(resource)...)
-	}
-	raw, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
-	in.must(err)
-	input, err := (&source.Files{Paths: []string{"-"}, Stdin: bytes.NewReader(raw)}).Read()
-	in.must(err)
-	report, err := source.Verify(input)
-	in.must(err)
-	return report
-}
-
-func (s *scenario) keySecret() *corev1.Secret {
-	s.t.Helper()
-	secret, err := s.core.CoreV1().Secrets(namespace).Get(s.t.Context(), inputstore.KeySecretName, metav1.GetOptions{})
-	s.must(err)
-	return secret
-}
-
-func (s *scenario) deleteKey() {
-	s.must(s.core.CoreV1().Secrets(namespace).Delete(s.t.Context(), s.keySecret().Name, metav1.DeleteOptions{}))
+func deleteKey(s *Scenario) {
+	s.Must(s.Core.CoreV1().Secrets(Namespace).Delete(s.T.Context(), s.KeySecret().Name, metav1.DeleteOptions{}))
 }
 
 func TestIntent_RecordingCostsOneLeaseWrite(t *testing.T) {
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		s.churn(2)
-		s.server.ResetRequests()
-		s.setEndpoint("10.9.9.9")
-		pass(100 * time.Millisecond)
+		s.Server.ResetRequests()
+		s.SetEndpoint("10.9.9.9")
+		Pass(100 * time.Millisecond)
 		var got []string
-		for _, r := range s.server.Requests() {
-			request, _, _ := strings.Cut(text(r), " holdfast-inputs-")
+		for _, r := range s.Server.Requests() {
+			request, _, _ := strings.Cut(DescribeRequest(r), " holdfast-inputs-")
 			got = append(got, request)
 		}
 		want := []string{
-			"get leases " + retainedName, "get leases web-leader", "create secrets", "create secrets", "create secrets", // one piece, the index and the delta
-			"get leases web-leader", "get leases " + retainedName, "update leases " + retainedName, "get leases web-leader",
+			"get leases " + RetainedName, "get leases web-leader", "create secrets", "create secrets", "create secrets", // one piece, the index and the delta
+			"get leases web-leader", "get leases " + RetainedName, "update leases " + RetainedName, "get leases web-leader",
 		}
 		if diff := cmp.Diff(want, got[:min(len(got), len(want))]); diff != "" {
 			t.Errorf("requests (-want +got):\n%s", diff)
@@ -140,8 +114,8 @@ func TestRecovery_NeedsNoKey(t *testing.T) {
 	effort.SkipIfShort(t)
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		s.churn(3)
-		s.leader.end() // the drain stores the checkpoint
-		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Name == inputstore.KeySecretName })
+		s.Leader.End() // the drain stores the checkpoint
+		s.FailRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Name == inputstore.KeySecretName })
 		s.expectRecovered(s.recoverPod())
 	})
 }
@@ -152,15 +126,15 @@ func TestRecovery_ListedServersNeedCheckpoint(t *testing.T) {
 	for _, strict := range []bool{true, false} {
 		runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
 			s.churn(3)
-			s.crashLeader()
+			s.CrashLeader()
 			if !strict {
 				s.expectRecovered(s.recoverPod())
-				s.crashLeader()
-				s.removeDeltaReference()
-			} else if origin := s.intent().Origin; origin != (fencing.Origin{}) {
+				s.CrashLeader()
+				s.RemoveDeltaReference()
+			} else if origin := s.Intent().Origin; origin != (fencing.Origin{}) {
 				t.Errorf("strict mode recorded the origin %+v", origin)
 			}
-			if status := s.verify().Intents[0].Status; !meta.IsStatusConditionFalse(status.Conditions, views.ConditionRecoverable) {
+			if status := s.Verify().Intents[0].Status; !meta.IsStatusConditionFalse(status.Conditions, views.ConditionRecoverable) {
 				t.Errorf("the view's recovery is %s, want Recoverable to be False", status.Recovery)
 			}
 			s.expectRefused(s.recoverPod(), fleetstatus.ReasonNoCheckpoint)
@@ -171,13 +145,13 @@ func TestRecovery_ListedServersNeedCheckpoint(t *testing.T) {
 func TestDrain_PublishesReceiptWhileRenderingIsBlocked(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
-			s.setSite("shop/shop", "one")
-			pass(time.Second)
-			s.setSite("shop/shop", "two") // its checkpoint waits for the publish interval
-			pass(time.Second)
+			s.SetSite("shop/shop", "one")
+			Pass(time.Second)
+			s.SetSite("shop/shop", "two") // its checkpoint waits for the publish interval
+			Pass(time.Second)
 			s.blockRendering()
-			s.leader.end()
-			if stored := s.newest().Checksum == s.intent().Checksum; stored == strict {
+			s.Leader.End()
+			if stored := s.Newest().Checksum == s.Intent().Checksum; stored == strict {
 				t.Errorf("strict = %t, but the intended output has a checkpoint = %t", strict, stored)
 			}
 		})

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"context"
@@ -18,42 +18,36 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-func (in *installation) template() *v1alpha1.HAProxyTemplateConfig {
-	in.t.Helper()
-	template, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Get(in.t.Context(), tplName, metav1.GetOptions{})
-	in.must(err)
-	return template
-}
-
 func TestStatus_LeaderRestoresEditedConditions(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.restart()
-		edited := s.template()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Restart()
+		edited := s.Template()
 		edited.Status.Conditions = nil
-		_, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).UpdateStatus(t.Context(), edited, metav1.UpdateOptions{})
-		s.must(err)
-		pass(2 * time.Second)
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		_, err := s.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(Namespace).UpdateStatus(t.Context(), edited, metav1.UpdateOptions{})
+		s.Must(err)
+		Pass(2 * time.Second)
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 	})
 }
 
 func TestStatus_IngressGetsPublishedAddress(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useIngressLibrary("{}", "[]")
-		s.putYAML("Service", "edge/proxy", `spec: {externalIPs: [192.0.2.1]}`)
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.UseIngressLibrary("{}", "[]")
+		s.PutYAML("Service", "edge/proxy", `spec: {externalIPs: [192.0.2.1]}`)
 		var patched atomic.Bool
-		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+		s.Server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
 			if strings.Contains(string(c.Object), `"ingress":[{"ip":"192.0.2.1"}]`) {
 				patched.Store(true)
 			}
 			return nil
 		}})
-		s.restart()
+		s.Restart()
 		if !patched.Load() {
 			t.Error("the address was not written")
 		}
@@ -61,51 +55,51 @@ func TestStatus_IngressGetsPublishedAddress(t *testing.T) {
 }
 
 func TestStatus_AddressIsWrittenAndRestoredWithoutRender(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.objects = nil // the watches must see the controller's writes
-		s.useIngressLibrary("publish: {addresses: [192.0.2.1]}", "[]")
-		s.restart()
-		ingresses := s.clientFor("Ingress", "shop")
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Objects = nil // the watches must see the controller's writes
+		s.UseIngressLibrary("publish: {addresses: [192.0.2.1]}", "[]")
+		s.Restart()
+		ingresses := s.ClientFor("Ingress", "shop")
 		expectAddress := func(when string) {
 			t.Helper()
 			ingress, err := ingresses.Get(t.Context(), "blog", metav1.GetOptions{})
-			s.must(err)
+			s.Must(err)
 			if got := fmt.Sprint(ingress.Object["status"]); !strings.Contains(got, "192.0.2.1") {
 				t.Errorf("status %s = %s, want the fleet's address", when, got)
 			}
 		}
 
-		before := s.renders()
-		s.putYAML("Ingress", "shop/blog", `spec: {ingressClassName: holdfast, rules: [{host: blog.example, http: {paths: [
+		before := s.Renders()
+		s.PutYAML("Ingress", "shop/blog", `spec: {ingressClassName: holdfast, rules: [{host: blog.example, http: {paths: [
 			{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}`)
-		pass(20 * time.Second)
+		Pass(20 * time.Second)
 		expectAddress("of a new Ingress")
 
 		cleared := []byte(`{"status": {"loadBalancer": {"ingress": null}}}`)
 		_, err := ingresses.Patch(t.Context(), "blog", types.MergePatchType, cleared, metav1.PatchOptions{}, "status")
-		s.must(err)
-		pass(time.Second)
+		s.Must(err)
+		Pass(time.Second)
 		expectAddress("a second after it was cleared")
 
-		pass(2 * time.Minute)
-		if got := s.renders() - before; got != 1 {
+		Pass(2 * time.Minute)
+		if got := s.Renders() - before; got != 1 {
 			t.Errorf("got %d renders, want 1", got)
 		}
 	})
 }
 
 func TestRehearsal_CompleteCheckReportsRejectedCheckpoint(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.restart()
-		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused, Version: "3.0", Message: "unknown keyword"})
-		pass(10 * time.Minute)
-		if got := s.report().Rehearsal; got.Answer != fencing.RehearsalTrue {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Restart()
+		s.Haproxy.Verdict.Store(&check.Validation{Outcome: check.Refused, Version: "3.0", Message: "unknown keyword"})
+		Pass(10 * time.Minute)
+		if got := s.Report().Rehearsal; got.Answer != fencing.RehearsalTrue {
 			t.Errorf("rehearsal before the complete check = %+v, want the term's verdict", got)
 		}
 
 		for _, wait := range []time.Duration{7 * time.Minute, 2 * time.Minute} {
-			pass(wait)
-			if got := s.report().Rehearsal; got.Answer != fencing.RehearsalFalse || got.Reason != "CheckFailed" {
+			Pass(wait)
+			if got := s.Report().Rehearsal; got.Answer != fencing.RehearsalFalse || got.Reason != "CheckFailed" {
 				t.Errorf("rehearsal after the complete check = %+v, want CheckFailed", got)
 			}
 		}
@@ -114,52 +108,52 @@ func TestRehearsal_CompleteCheckReportsRejectedCheckpoint(t *testing.T) {
 
 func TestStatus_FailingPodIsReportedWhileOutputsChange(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.restart()
-		s.fleet.mu.Lock()
-		clear(s.fleet.all)
-		s.fleet.mu.Unlock()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Restart()
+		s.Fleet.Mu.Lock()
+		clear(s.Fleet.All)
+		s.Fleet.Mu.Unlock()
 		for n := range 50 {
-			s.setEndpoint(fmt.Sprint("10.0.1.", n))
-			pass(100 * time.Millisecond)
-			if got := s.warnings(status.EventPodFailed); n < 15 && len(got) > 0 {
+			s.SetEndpoint(fmt.Sprint("10.0.1.", n))
+			Pass(100 * time.Millisecond)
+			if got := s.Warnings(status.EventPodFailed); n < 15 && len(got) > 0 {
 				t.Fatalf("events %q after %d outputs, want none while the pod may be restarting", got, n)
 			}
 		}
-		if events, failing := s.warnings(status.EventPodFailed), testutil.ToFloat64(s.leader.metrics.Failing); len(events) != 1 || failing != 1 {
+		if events, failing := s.Warnings(status.EventPodFailed), testutil.ToFloat64(s.Leader.Metrics.Failing); len(events) != 1 || failing != 1 {
 			t.Errorf("events = %q, failing pods = %v; want one of each", events, failing)
 		}
 	})
 }
 
 // addUnreachablePod adds a pod whose agent does not respond, and returns its name.
-func (s *scenario) addUnreachablePod(ready corev1.ConditionStatus) string {
-	s.t.Helper()
-	pods := s.core.CoreV1().Pods(namespace)
-	pod, err := pods.Create(s.t.Context(), &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: "unreachable", Labels: s.spec.PodSelector.MatchLabels},
+func addUnreachablePod(s *Scenario, ready corev1.ConditionStatus) string {
+	s.T.Helper()
+	pods := s.Core.CoreV1().Pods(Namespace)
+	pod, err := pods.Create(s.T.Context(), &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Name: "unreachable", Labels: s.Spec.PodSelector.MatchLabels},
 		Spec:       corev1.PodSpec{NodeName: "node", Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},
 	}, metav1.CreateOptions{})
-	s.must(err)
+	s.Must(err)
 	pod.Status = corev1.PodStatus{
 		Phase: corev1.PodRunning, PodIP: "10.244.1.1", Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: ready}},
 	}
-	_, err = pods.UpdateStatus(s.t.Context(), pod, metav1.UpdateOptions{})
-	s.must(err)
+	_, err = pods.UpdateStatus(s.T.Context(), pod, metav1.UpdateOptions{})
+	s.Must(err)
 	return pod.Name
 }
 
 func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.restart()
-		s.addUnreachablePod(corev1.ConditionFalse)
-		pass(leader.PodStartLimit - time.Second)
-		if got := s.warnings(status.EventPodFailed); len(got) > 0 {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Restart()
+		addUnreachablePod(s, corev1.ConditionFalse)
+		Pass(leader.PodStartLimit - time.Second)
+		if got := s.Warnings(status.EventPodFailed); len(got) > 0 {
 			t.Errorf("events = %q, want none while the pod is starting", got)
 		}
-		pass(leader.PodStartLimit)
-		if got := s.warnings(status.EventPodFailed); len(got) != 1 {
+		Pass(leader.PodStartLimit)
+		if got := s.Warnings(status.EventPodFailed); len(got) != 1 {
 			t.Errorf("events = %q, want one for a pod that did not start", got)
 		}
 	})
@@ -167,15 +161,15 @@ func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
 
 func TestStatus_TerminatingPodIsNotReported(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.restart()
-		name := s.addUnreachablePod(corev1.ConditionTrue)
-		pods := s.core.CoreV1().Pods(namespace)
-		s.must(pods.Delete(t.Context(), name, *metav1.NewDeleteOptions(60)))
-		pass(30 * time.Second)
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Restart()
+		name := addUnreachablePod(s, corev1.ConditionTrue)
+		pods := s.Core.CoreV1().Pods(Namespace)
+		s.Must(pods.Delete(t.Context(), name, *metav1.NewDeleteOptions(60)))
+		Pass(30 * time.Second)
 		_, err := pods.Get(t.Context(), name, metav1.GetOptions{})
-		s.must(err)
-		if got := s.warnings(status.EventPodFailed); len(got) > 0 {
+		s.Must(err)
+		if got := s.Warnings(status.EventPodFailed); len(got) > 0 {
 			t.Errorf("events = %q, want none for a pod whose agent has stopped", got)
 		}
 	})

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"testing"
@@ -8,127 +8,110 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
-// useDocuments makes the template print the HTTP resources a and b, and sets their bodies.
-func (s *scenario) useDocuments(critical bool, a, b string) {
-	s.spec.HAProxyConfig.Template = configHead + `  log-tag '{{ http "a" }} {{ http "b" }}'` + "\n" + siteTags + siteBackends
-	s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{}
-	for name, body := range map[string]string{"a": a, "b": b} {
-		s.web.serve("/"+name, body)
-		s.spec.HTTPResources[name] = v1alpha1.HTTPResource{
-			URL: "http://host/" + name + "?token=secret", Critical: critical, Interval: &metav1.Duration{Duration: 10 * time.Second},
-		}
-	}
-}
-
-// publish changes the body of an HTTP resource and waits until it has been fetched.
-func (s *scenario) publish(name, body string) {
-	s.web.serve("/"+name, body)
-	pass(refetchTime)
-}
-
 func TestHTTPResource_ContentIsValidatedBeforeDeployment(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useDocuments(true, "a1", "b1")
-		s.restart()
-		s.publish("a", "faulty")
-		s.expectHistory("a1 b1")
-		s.expectHeld("httpResource a")
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
-		s.publish("b", "b2")
-		s.restart()
-		s.expectHistory("a1 b1", "a1 b2")
-		s.expectHeld("httpResource a")
-		s.publish("a", "a3 again")
-		s.expectHistory("a1 b1", "a1 b2", "a3 again b2")
-		s.expectHeld()
-		s.expectCondition(v1alpha1.ConditionHTTPResources, "True")
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.UseDocuments(true, "a1", "b1")
+		s.Restart()
+		s.Publish("a", "faulty")
+		s.ExpectHistory("a1 b1")
+		s.ExpectHeld("httpResource a")
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
+		s.Publish("b", "b2")
+		s.Restart()
+		s.ExpectHistory("a1 b1", "a1 b2")
+		s.ExpectHeld("httpResource a")
+		s.Publish("a", "a3 again")
+		s.ExpectHistory("a1 b1", "a1 b2", "a3 again b2")
+		s.ExpectHeld()
+		s.ExpectCondition(v1alpha1.ConditionHTTPResources, "True")
 	})
 }
 
 func TestHTTPResource_ValidOneOfSeveralChangesIsUsed(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
 		// A broken template in strict mode makes both changes reach the same render.
-		s.spec.Recovery.Strict = true
-		s.useDocuments(true, "a1", "b1")
-		s.restart()
-		good := s.spec.HAProxyConfig.Template
-		s.setConfig(`{{ fail "broken" }}`)
-		s.publish("a", "faulty")
-		s.publish("b", "b2")
-		s.expectHistory("a1 b1")
-		s.expectHeld()
-		s.setConfig(good)
-		pass(time.Second)
-		s.expectHistory("a1 b1", "a1 b2")
-		s.expectHeld("httpResource a")
+		s.Spec.Recovery.Strict = true
+		s.UseDocuments(true, "a1", "b1")
+		s.Restart()
+		good := s.Spec.HAProxyConfig.Template
+		s.SetConfig(`{{ fail "broken" }}`)
+		s.Publish("a", "faulty")
+		s.Publish("b", "b2")
+		s.ExpectHistory("a1 b1")
+		s.ExpectHeld()
+		s.SetConfig(good)
+		Pass(time.Second)
+		s.ExpectHistory("a1 b1", "a1 b2")
+		s.ExpectHeld("httpResource a")
 	})
 }
 
 func TestHTTPResource_CriticalIsNeverOmitted(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useDocuments(true, "", "b1")
-		s.restart()
-		s.expectCondition(v1alpha1.ConditionValidated, `False InputUnavailable critical httpResource "a" (http://host): never fetched: connection refused`)
-		s.publish("a", "faulty")
-		s.expectCondition(v1alpha1.ConditionValidated, "False CheckFailed")
-		s.expectHistory()
-		s.publish("a", "a1 again")
-		s.publish("a", "")
-		s.expectHistory("a1 again b1")
-		s.expectCondition(v1alpha1.ConditionHTTPResources,
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.UseDocuments(true, "", "b1")
+		s.Restart()
+		s.ExpectCondition(v1alpha1.ConditionValidated, `False InputUnavailable critical httpResource "a" (http://host): never fetched: connection refused`)
+		s.Publish("a", "faulty")
+		s.ExpectCondition(v1alpha1.ConditionValidated, "False CheckFailed")
+		s.ExpectHistory()
+		s.Publish("a", "a1 again")
+		s.Publish("a", "")
+		s.ExpectHistory("a1 again b1")
+		s.ExpectCondition(v1alpha1.ConditionHTTPResources,
 			`False HTTPResourcesNotCurrent httpResource "a" (http://host): fetch failed: connection refused; using the previously fetched content`)
 	})
 }
 
 func TestHTTPResource_NonCriticalBlocksNothing(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useDocuments(false, "", "b1")
-		s.restart()
-		s.expectHistory(" b1")
-		s.expectCondition(v1alpha1.ConditionHTTPResources, `False HTTPResourcesNotCurrent httpResource "a" (http://host): fetch failed: connection refused; using empty content`)
-		s.publish("a", "faulty")
-		s.expectHistory(" b1")
-		s.expectHeld("httpResource a")
-		s.publish("a", "a1 again")
-		s.expectHistory(" b1", "a1 again b1")
-		s.expectHeld()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.UseDocuments(false, "", "b1")
+		s.Restart()
+		s.ExpectHistory(" b1")
+		s.ExpectCondition(v1alpha1.ConditionHTTPResources, `False HTTPResourcesNotCurrent httpResource "a" (http://host): fetch failed: connection refused; using empty content`)
+		s.Publish("a", "faulty")
+		s.ExpectHistory(" b1")
+		s.ExpectHeld("httpResource a")
+		s.Publish("a", "a1 again")
+		s.ExpectHistory(" b1", "a1 again b1")
+		s.ExpectHeld()
 	})
 }
 
 func TestHTTPResource_OversizedIsReportedAsTooLarge(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useDocuments(true, "0123456789", "b1")
-		a := s.spec.HTTPResources["a"]
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.UseDocuments(true, "0123456789", "b1")
+		a := s.Spec.HTTPResources["a"]
 		a.MaxBytes = new(int64(4))
-		s.spec.HTTPResources["a"] = a
-		s.restart()
-		s.expectCondition(v1alpha1.ConditionValidated,
+		s.Spec.HTTPResources["a"] = a
+		s.Restart()
+		s.ExpectCondition(v1alpha1.ConditionValidated,
 			`False TooLarge critical httpResource "a" (http://host): never fetched: the document is too large: at least 5 bytes, the limit is 4`)
 	})
 }
 
 func TestHTTPResource_ColdLeaderUsesRetainedBody(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useDocuments(true, "a1", "b1")
-		s.setEndpoint("10.0.0.1")
-		s.restart()
-		s.restart(func() { s.web.serve("/a", "") })
-		s.setEndpoint("10.0.0.2")
-		s.setSite("new/site", "route")
-		pass(time.Second)
-		s.expectTags("a1 b1 route")
-		s.expectServed("10.0.0.2")
-		s.expectEarlierRevisions("httpResource a (InputUnavailable)")
-		s.publish("a", "a1")
-		s.expectEarlierRevisions()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.UseDocuments(true, "a1", "b1")
+		s.SetEndpoint("10.0.0.1")
+		s.Restart()
+		s.Restart(func() { s.Web.Serve("/a", "") })
+		s.SetEndpoint("10.0.0.2")
+		s.SetSite("new/site", "route")
+		Pass(time.Second)
+		s.ExpectTags("a1 b1 route")
+		s.ExpectServed("10.0.0.2")
+		s.ExpectEarlierRevisions("httpResource a (InputUnavailable)")
+		s.Publish("a", "a1")
+		s.ExpectEarlierRevisions()
 	})
 }
 
@@ -143,22 +126,22 @@ func TestHTTPResource_BodyIsNotStoredIfForbidden(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runScenario(t, func(t *testing.T, s *scenario) {
-				s.useDocuments(true, "private-1", "b1")
-				s.restart()
-				if !s.stores("private-1") {
+			RunScenario(t, func(t *testing.T, s *Scenario) {
+				s.UseDocuments(true, "private-1", "b1")
+				s.Restart()
+				if !s.Stores("private-1") {
 					t.Error("the body is not stored by default")
 				}
-				forbid(&s.spec)
-				s.apply()
-				pass(time.Second)
-				s.publish("a", "private-2")
-				s.publish("a", "faulty private-3")
-				if s.stores("private") {
+				forbid(&s.Spec)
+				s.Apply()
+				Pass(time.Second)
+				s.Publish("a", "private-2")
+				s.Publish("a", "faulty private-3")
+				if s.Stores("private") {
 					t.Error("a body is stored")
 				}
-				s.restart(func() { s.web.serve("/a", "") })
-				s.expectCondition(v1alpha1.ConditionValidated, "False InputUnavailable")
+				s.Restart(func() { s.Web.Serve("/a", "") })
+				s.ExpectCondition(v1alpha1.ConditionValidated, "False InputUnavailable")
 			})
 		})
 	}
@@ -166,11 +149,11 @@ func TestHTTPResource_BodyIsNotStoredIfForbidden(t *testing.T) {
 
 func TestHTTPResource_CRDRejectsCredentialsInURL(t *testing.T) {
 	effort.SkipIfShort(t)
-	install(t, func(t *testing.T, in *installation) {
+	Install(t, func(t *testing.T, in *Installation) {
 		for url, rejected := range map[string]bool{"https://u:p@host/": true, "http://token@host": true, "https://host/list@v1": false} {
-			template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: tplName}, Spec: version(1)}
+			template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: TemplateName}, Spec: Version(1)}
 			template.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: url}}
-			_, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Create(t.Context(), template, metav1.CreateOptions{})
+			_, err := in.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(Namespace).Create(t.Context(), template, metav1.CreateOptions{})
 			if apierrors.IsInvalid(err) != rejected {
 				t.Errorf("creating a template with %s: got %v, want rejected=%t", url, err, rejected)
 			}

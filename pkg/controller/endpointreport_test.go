@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"errors"
@@ -9,64 +9,65 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 func TestReport_EndpointChangesAddNoWrite(t *testing.T) {
-	runTenants(t, func(t *testing.T, s *tenants) {
-		s.restart()
-		pass(2 * time.Minute) // includes the resync that gives files their pod entries
-		before := s.report()
-		s.server.ResetRequests()
+	RunTenants(t, func(t *testing.T, s *Tenants) {
+		s.Restart()
+		Pass(2 * time.Minute) // includes the resync that gives files their pod entries
+		before := s.Report()
+		s.Server.ResetRequests()
 		const duration = 8 * fleetstatus.Interval
-		s.remove("EndpointSlice", "blog/web")
-		s.passWithChurn(duration)
+		s.Remove("EndpointSlice", "blog/web")
+		s.PassWithChurn(duration)
 		writes := map[string]int{}
-		for _, r := range s.server.Requests() {
-			if r.Writes() && r.Client == s.leader.name {
-				writes[text(r)]++
+		for _, r := range s.Server.Requests() {
+			if r.Writes() && r.Client == s.Leader.Name {
+				writes[DescribeRequest(r)]++
 			}
 		}
 		delete(writes, "update leases web-leader")
-		if diff := cmp.Diff(map[string]int{"update leases " + reportName: int(duration / fleetstatus.Interval)}, writes); diff != "" {
+		if diff := cmp.Diff(map[string]int{"update leases " + ReportName: int(duration / fleetstatus.Interval)}, writes); diff != "" {
 			t.Errorf("writes (-want +got):\n%s", diff)
 		}
-		after := s.report()
+		after := s.Report()
 		if after.Serving != before.Serving || after.Rendering != before.Rendering || after.Pods[0].Endpoints != fleetstatus.EndpointsCurrent {
 			t.Errorf("the verdicts changed from %s to %s", before.Encode(), after.Encode())
 		}
 		if r := after.Routing; r.Backends != 2 || r.BackendsWithoutEndpoints != 1 {
 			t.Errorf("routing = %+v, want one of two backends without endpoints", r)
 		}
-		s.rollOut("shop", promptly)
+		s.RollOut("shop", Promptly)
 	})
 }
 
 func TestReport_IsNeitherServingNorRecoverableWithoutSender(t *testing.T) {
 	effort.SkipIfShort(t)
-	runTenants(t, func(t *testing.T, s *tenants) {
+	RunTenants(t, func(t *testing.T, s *Tenants) {
 		expect := func(serving, rehearsal checkpoint.Reason) {
 			t.Helper()
-			if r := s.report(); r.Serving.Reason != serving || r.Rehearsal.Reason != string(rehearsal) {
+			if r := s.Report(); r.Serving.Reason != serving || r.Rehearsal.Reason != string(rehearsal) {
 				t.Errorf("report = %s, want %s and %s", r.Encode(), serving, rehearsal)
 			}
 		}
-		s.restart()
-		s.restart(func() {
-			s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "endpointslices" })
+		s.Restart()
+		s.Restart(func() {
+			s.FailRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "endpointslices" })
 		})
-		added := s.addProxy()
-		pass(time.Minute)
+		added := s.AddProxy()
+		Pass(time.Minute)
 		expect(fleetstatus.ReasonEndpointsStale, fleetstatus.ReasonEndpointsUnavailable)
-		if loaded := added.loaded(); len(loaded) > 0 {
+		if loaded := added.Loaded(); len(loaded) > 0 {
 			t.Errorf("the new pod loaded %q without endpoints", loaded)
 		}
 
-		s.server.Hooks(fakeapi.Hooks{})
-		pass(2 * time.Minute)
+		s.Server.Hooks(fakeapi.Hooks{})
+		Pass(2 * time.Minute)
 		expect(fleetstatus.ReasonAsExpected, fleetstatus.ReasonRecoverable)
-		s.rollOut("shop", promptly)
-		s.expectNothingHeld()
+		s.RollOut("shop", Promptly)
+		s.ExpectNothingHeld()
 	})
 }

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -26,22 +27,22 @@ import (
 // A warning on the template survives a flood of events about tenants and about the template
 // itself, during an API server outage of one minute.
 func TestEventWriter_AlarmSurvivesFlood(t *testing.T) {
-	install(t, func(t *testing.T, in *installation) {
-		in.set(version(1))
-		template := in.template()
-		in.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error { return apierrors.NewServiceUnavailable("no leader") }})
-		w := status.NewEventWriter(kubernetes.NewForConfigOrDie(in.server.Config("c1")).CoreV1())
+	Install(t, func(t *testing.T, in *Installation) {
+		in.Set(Version(1))
+		template := in.Template()
+		in.Server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error { return apierrors.NewServiceUnavailable("no leader") }})
+		w := status.NewEventWriter(kubernetes.NewForConfigOrDie(in.Server.Config("c1")).CoreV1())
 		go w.Run(t.Context())
 		for n := range status.MaxWaitingEvents + 100 {
 			name := fmt.Sprint("tenant-", n)
-			w.Event(&corev1.ObjectReference{Kind: "Ingress", Namespace: namespace, Name: name, UID: types.UID(name)}, corev1.EventTypeWarning, "HostTaken", name)
+			w.Event(&corev1.ObjectReference{Kind: "Ingress", Namespace: Namespace, Name: name, UID: types.UID(name)}, corev1.EventTypeWarning, "HostTaken", name)
 			w.Event(template, corev1.EventTypeWarning, "RenderFailed", name)
 		}
 		w.Event(template, corev1.EventTypeWarning, selection.EventActive, "alarm")
-		pass(time.Minute)
-		in.server.Hooks(fakeapi.Hooks{})
-		pass(time.Minute)
-		if got := in.warnings(selection.EventActive); len(got) != 1 {
+		Pass(time.Minute)
+		in.Server.Hooks(fakeapi.Hooks{})
+		Pass(time.Minute)
+		if got := in.Warnings(selection.EventActive); len(got) != 1 {
 			t.Errorf("events %q, want one", got)
 		}
 	})
@@ -51,20 +52,20 @@ func TestEventWriter_AlarmSurvivesFlood(t *testing.T) {
 // every kind of API error.
 func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 	effort.SkipIfShort(t)
-	install(t, func(t *testing.T, in *installation) {
-		in.addPod()
-		in.set(version(1))
-		first := in.start("c1")
-		pass(2 * throttle)
-		first.end()
+	Install(t, func(t *testing.T, in *Installation) {
+		in.AddPod()
+		in.Set(Version(1))
+		first := in.Start("c1")
+		Pass(2 * Throttle)
+		first.End()
 		fail := func(n int) {
-			spec := broken()
+			spec := Broken()
 			spec.HAProxyConfig.Template = fmt.Sprintf(`{{ fail "broken for reason %d: %s" }}`, n, strings.Repeat("ä€", 400))
-			in.set(spec)
-			pass(2 * time.Second)
+			in.Set(spec)
+			Pass(2 * time.Second)
 		}
 		fail(0)
-		in.start("c2")
+		in.Start("c2")
 		for n := range 2 * status.EventBurst {
 			fail(n)
 		}
@@ -77,7 +78,7 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 			return c.Resource == "events" && strings.Contains(string(c.Object), selection.EventActive)
 		}
 		lost := false
-		in.server.Hooks(fakeapi.Hooks{
+		in.Server.Hooks(fakeapi.Hooks{
 			Before: func(_ context.Context, c fakeapi.Call) error {
 				if !alarms(c) || len(answers) == 0 {
 					return nil
@@ -93,17 +94,17 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 				return context.DeadlineExceeded
 			},
 		})
-		in.addPod()
+		in.AddPod()
 		for n := range 5 {
 			fail(n)
 		}
-		pass(5 * time.Minute)
-		notes := in.warnings(selection.EventActive)
-		if len(notes) != 1 || !lost || !strings.HasPrefix(notes[0], "Checkpoint with checksum "+in.intent().Checksum+" ") ||
+		Pass(5 * time.Minute)
+		notes := in.Warnings(selection.EventActive)
+		if len(notes) != 1 || !lost || !strings.HasPrefix(notes[0], "Checkpoint with checksum "+in.Intent().Checksum+" ") ||
 			len(notes[0]) > fleet.MaxNoteBytes || !utf8.ValidString(notes[0]) {
 			t.Errorf("events %s: %q, want one of at most %d bytes that begins with the checksum", selection.EventActive, notes, fleet.MaxNoteBytes)
 		}
-		noise := in.warnings("RenderFailed")
+		noise := in.Warnings("RenderFailed")
 		if len(noise) < status.EventBurst || len(noise) > status.EventBurst+10 || !slices.ContainsFunc(noise, func(n string) bool { return strings.Contains(n, "reason 4:") }) {
 			t.Errorf("%d events about renders, want the first %d, one a minute since, and the last failure", len(noise), status.EventBurst)
 		}
@@ -112,18 +113,18 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 
 func TestEvents_HeldChangeNamesNoOtherNamespace(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
 		// The template fails at the second of two equal sites.
-		s.spec.HAProxyConfig.Template += `{{ $last := "" }}{{ range resources "sites" }}{{ if eq .data.v $last }}{{ fail "twice" }}{{ end }}{{ $last = .data.v }}{{ end }}`
-		s.setSite("z2/hidden", "same")
-		s.restart()
-		s.setSite("z1/new", "same")
-		pass(10 * time.Second)
-		s.expectHeld("sites z1/new")
+		s.Spec.HAProxyConfig.Template += `{{ $last := "" }}{{ range resources "sites" }}{{ if eq .data.v $last }}{{ fail "twice" }}{{ end }}{{ $last = .data.v }}{{ end }}`
+		s.SetSite("z2/hidden", "same")
+		s.Restart()
+		s.SetSite("z1/new", "same")
+		Pass(10 * time.Second)
+		s.ExpectHeld("sites z1/new")
 
 		namesOther := map[string]bool{}
-		for _, stored := range s.server.Objects("events") {
-			if event := decode[corev1.Event](t, stored); event.Reason == status.EventChangeHeld {
+		for _, stored := range s.Server.Objects("events") {
+			if event := Decode[corev1.Event](t, stored); event.Reason == status.EventChangeHeld {
 				namesOther[event.InvolvedObject.Kind] = strings.Contains(event.Message, "z2/hidden")
 			}
 		}

@@ -1,61 +1,47 @@
-package controller
+package controller_test
 
 import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// contestShop starts a controller, and then adds shop.example to the Ingress of blog, which wins by age.
-func (s *tenants) contestShop() (isOwnedByShop func(files) bool) {
-	certificate := s.enableTLS("shop")
-	s.restart()
-	s.addHost("blog", "shop.example")
-	pass(time.Minute)
-	return func(f files) bool {
-		return f.routes("shop.example/", "shop") && presents("shop.example", certificate)(f)
-	}
-}
-
 func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
-	runTenants(t, func(_ *testing.T, s *tenants) {
-		isOwnedByShop := s.contestShop()
-		for _, d := range effort.Sample([]disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases}) {
-			d.do(s)
-			s.within(0, "shop has its host after: "+d.name, isOwnedByShop)
-			pass(2 * throttle)
+	RunTenants(t, func(_ *testing.T, s *Tenants) {
+		isOwnedByShop := s.ContestShop()
+		for _, d := range effort.Sample([]Disruption{SameLeader, NewLeader, CrashedLeader, LostInputs, RecreatedTemplate, LostLeases}) {
+			d.Do(s)
+			s.Within(0, "shop has its host after: "+d.Name, isOwnedByShop)
+			Pass(2 * Throttle)
 		}
-		s.remove("Ingress", "shop/web")
-		isFree := func(f files) bool { return !f.routes("shop.example/", "shop") && !f.routes("shop.example/", "blog") }
-		s.within(promptly, "nobody has the released host", isFree)
-		for _, d := range effort.Sample([]disruption{newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases}) {
-			pass(2 * throttle)
-			d.do(s)
-			s.within(0, "blog stays refused after: "+d.name, isFree)
+		s.Remove("Ingress", "shop/web")
+		isFree := func(f Files) bool {
+			return !f.Routes("shop.example/", "shop") && !f.Routes("shop.example/", "blog")
+		}
+		s.Within(Promptly, "nobody has the released host", isFree)
+		for _, d := range effort.Sample([]Disruption{NewLeader, CrashedLeader, LostInputs, RecreatedTemplate, LostLeases}) {
+			Pass(2 * Throttle)
+			d.Do(s)
+			s.Within(0, "blog stays refused after: "+d.Name, isFree)
 		}
 
-		s.remove("Ingress", "blog/web")
-		s.addHost("blog", "shop.example")
-		s.within(promptly, "blog's new Ingress has the host", func(f files) bool { return f.routes("shop.example/", "blog") })
+		s.Remove("Ingress", "blog/web")
+		s.AddHost("blog", "shop.example")
+		s.Within(Promptly, "blog's new Ingress has the host", func(f Files) bool { return f.Routes("shop.example/", "blog") })
 	})
 }
 
-// addHost makes the Ingress web of a namespace serve the host NAMESPACE.example and another one.
-func (s *tenants) addHost(namespace, host string) {
-	s.putYAML("Ingress", namespace+"/web", fmt.Sprintf(`spec: {ingressClassName: holdfast, rules: [%s, %s]}`,
-		rule(namespace+".example", "/", "web"), rule(host, "/", "web")))
-}
-
 func TestServedHost_KeepsOwnerThatOnlyDeltaStores(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, tc := range map[string]struct {
 		losesDelta bool
 		wantOwner  string
@@ -64,23 +50,23 @@ func TestServedHost_KeepsOwnerThatOnlyDeltaStores(t *testing.T) {
 		"missing delta": {losesDelta: true, wantOwner: "blog"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runTenants(t, func(_ *testing.T, s *tenants) {
-				s.restart()
-				pass(time.Minute)
-				s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "haproxycfgs" && c.Verb == "create" })
-				s.addSites("wiki")
-				s.expectUp(promptly, "wiki")
-				s.addHost("blog", "wiki.example")
-				pass(time.Second)
+			RunTenants(t, func(_ *testing.T, s *Tenants) {
+				s.Restart()
+				Pass(time.Minute)
+				s.FailRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "haproxycfgs" && c.Verb == "create" })
+				s.AddSites("wiki")
+				s.ExpectUp(Promptly, "wiki")
+				s.AddHost("blog", "wiki.example")
+				Pass(time.Second)
 
-				s.crashLeader()
+				s.CrashLeader()
 				if tc.losesDelta {
-					s.deleteDelta()
+					s.DeleteDelta()
 				}
-				s.restart()
-				s.addSites("news")
-				s.expectUp(time.Minute, "news")
-				s.within(0, tc.wantOwner+" has the host", func(f files) bool { return f.routes("wiki.example/", tc.wantOwner) })
+				s.Restart()
+				s.AddSites("news")
+				s.ExpectUp(time.Minute, "news")
+				s.Within(0, tc.wantOwner+" has the host", func(f Files) bool { return f.Routes("wiki.example/", tc.wantOwner) })
 			})
 		})
 	}
@@ -88,33 +74,33 @@ func TestServedHost_KeepsOwnerThatOnlyDeltaStores(t *testing.T) {
 
 func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
 	effort.SkipIfShort(t)
-	runTenants(t, func(_ *testing.T, s *tenants) {
-		s.restart()
-		first := s.firstCheckpoint()
-		s.addSites("news")
-		pass(time.Minute)
-		second := s.firstCheckpoint()
-		s.addSites("wiki")
-		pass(time.Minute)
-		s.addHost("blog", "wiki.example")
-		pass(time.Minute)
+	RunTenants(t, func(_ *testing.T, s *Tenants) {
+		s.Restart()
+		first := s.FirstCheckpoint()
+		s.AddSites("news")
+		Pass(time.Minute)
+		second := s.FirstCheckpoint()
+		s.AddSites("wiki")
+		Pass(time.Minute)
+		s.AddHost("blog", "wiki.example")
+		Pass(time.Minute)
 
-		s.setPin(second)
-		pass(10 * time.Second)
-		s.setPin(first)
-		pass(time.Minute)
-		s.within(0, "the host is rolled back", func(f files) bool { return !f.routes("wiki.example/", "wiki") })
-		edit := manifestOf("Ingress", "wiki/api", "", "ingressClassName: holdfast, rules: ["+rule("wiki.example", "/api", "web")+"]")
-		s.expectDryRun(s.dryRun(edit, ""), dryrun.Changes, "added   wiki.example/api/")
-		s.expectDryRun(s.dryRunOn(s.pluginCluster("leases"), edit, ""), dryrun.NotChecked, "owners")
+		s.SetPin(second)
+		Pass(10 * time.Second)
+		s.SetPin(first)
+		Pass(time.Minute)
+		s.Within(0, "the host is rolled back", func(f Files) bool { return !f.Routes("wiki.example/", "wiki") })
+		edit := ManifestOf("Ingress", "wiki/api", "", "ingressClassName: holdfast, rules: ["+Rule("wiki.example", "/api", "web")+"]")
+		s.ExpectDryRun(s.DryRun(edit, ""), dryrun.Changes, "added   wiki.example/api/")
+		s.ExpectDryRun(s.DryRunOn(s.PluginCluster("leases"), edit, ""), dryrun.NotChecked, "owners")
 		var preview strings.Builder
-		s.must(dryrun.PrintPending(s.t.Context(), &preview, s.pluginCluster(""), namespace, tplName))
+		s.Must(dryrun.PrintPending(s.T.Context(), &preview, s.PluginCluster(""), Namespace, TemplateName))
 		if want := "Ingress wiki/web:\n  * added   wiki.example/ -> Service web:80"; !strings.Contains(preview.String(), want) {
-			s.t.Errorf("want %q in:\n%s", want, &preview)
+			s.T.Errorf("want %q in:\n%s", want, &preview)
 		}
 
-		s.restart(func() { s.setPin("") })
-		s.within(promptly, "wiki has its host", func(f files) bool { return f.routes("wiki.example/", "wiki") })
+		s.Restart(func() { s.SetPin("") })
+		s.Within(Promptly, "wiki has its host", func(f Files) bool { return f.Routes("wiki.example/", "wiki") })
 	})
 }
 
@@ -122,24 +108,24 @@ func TestServedHost_FailedReadOfCheckpointIsRetried(t *testing.T) {
 	effort.SkipIfShort(t)
 	for name, mistake := range map[string]string{"working template": "", "broken template": "{{ if }}"} {
 		t.Run(name, func(t *testing.T) {
-			runTenants(t, func(_ *testing.T, s *tenants) {
-				s.always("shop has its host", s.contestShop())
-				working := s.spec.HAProxyConfig.Template
-				s.spec.HAProxyConfig.Template += mistake
-				s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			RunTenants(t, func(_ *testing.T, s *Tenants) {
+				s.Always("shop has its host", s.ContestShop())
+				working := s.Spec.HAProxyConfig.Template
+				s.Spec.HAProxyConfig.Template += mistake
+				s.Server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
 					if c.Verb == "get" && c.Resource == "haproxycfgs" {
 						return errors.New("unavailable")
 					}
 					return nil
 				}})
-				lostInputs.do(s)
-				s.server.Hooks(fakeapi.Hooks{})
-				pass(2 * time.Minute)
+				LostInputs.Do(s)
+				s.Server.Hooks(fakeapi.Hooks{})
+				Pass(2 * time.Minute)
 
-				s.spec.HAProxyConfig.Template = working
-				recreatedTemplate.do(s)
-				s.addSites("wiki")
-				s.expectUp(promptly, "wiki")
+				s.Spec.HAProxyConfig.Template = working
+				RecreatedTemplate.Do(s)
+				s.AddSites("wiki")
+				s.ExpectUp(Promptly, "wiki")
 			})
 		})
 	}
@@ -147,26 +133,26 @@ func TestServedHost_FailedReadOfCheckpointIsRetried(t *testing.T) {
 
 func TestServedHost_KeepsDefaultCertificate(t *testing.T) {
 	effort.SkipIfShort(t)
-	runTenants(t, func(_ *testing.T, s *tenants) {
+	RunTenants(t, func(_ *testing.T, s *Tenants) {
 		issue := func(secret, name string) string {
-			return s.issue(secret, func(c *x509.Certificate) { c.DNSNames = []string{name} })
+			return s.Issue(secret, func(c *x509.Certificate) { c.DNSNames = []string{name} })
 		}
 		first := issue("edge/default", "*.example")
-		s.restart()
+		s.Restart()
 		issue("edge/default", "*.other.test")
-		for _, d := range []disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
-			d.do(s)
-			s.within(0, "the certificate is kept after: "+d.name, presents("shop.example", first))
-			s.expectOnlyHeld("edge/default")
-			pass(2 * throttle)
+		for _, d := range []Disruption{SameLeader, NewLeader, CrashedLeader, LostInputs, RecreatedTemplate, LostLeases} {
+			d.Do(s)
+			s.Within(0, "the certificate is kept after: "+d.Name, Presents("shop.example", first))
+			s.ExpectOnlyHeld("edge/default")
+			Pass(2 * Throttle)
 		}
 
 		second := issue("edge/second", "*.other.test")
-		settings := &s.spec.TemplatingSettings.ExtraContext.Raw
+		settings := &s.Spec.TemplatingSettings.ExtraContext.Raw
 		*settings = []byte(strings.Replace(string(*settings), `"name":"default"`, `"name":"second"`, 1))
-		s.apply()
-		s.within(time.Minute, "another Secret replaces the certificate", func(f files) bool {
-			return f.certificateOf("shop.example") == "" && presents("default_certificate.invalid", second)(f)
+		s.Apply()
+		s.Within(time.Minute, "another Secret replaces the certificate", func(f Files) bool {
+			return f.CertificateOf("shop.example") == "" && Presents("default_certificate.invalid", second)(f)
 		})
 	})
 }
@@ -174,37 +160,37 @@ func TestServedHost_KeepsDefaultCertificate(t *testing.T) {
 func TestDefaultCertificate_MisspelledNameIsHeld(t *testing.T) {
 	effort.SkipIfShort(t)
 	const unknownHost = "default_certificate.invalid"
-	runTenants(t, func(_ *testing.T, s *tenants) {
-		fallback := s.issue("edge/holdfast-fallback-certificate", func(*x509.Certificate) {})
-		s.setSettings("{}")
-		s.restart()
-		s.setSettings("tls: {defaultCertificate: {name: default}}")
-		s.apply()
-		pass(time.Minute)
-		s.within(0, "the fallback certificate waits for the first Secret", presents(unknownHost, fallback))
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
-		first := s.issue("edge/default", func(*x509.Certificate) {})
-		s.within(time.Minute, "the first Secret is served", presents(unknownHost, first))
+	RunTenants(t, func(_ *testing.T, s *Tenants) {
+		fallback := s.Issue("edge/holdfast-fallback-certificate", func(*x509.Certificate) {})
+		s.SetSettings("{}")
+		s.Restart()
+		s.SetSettings("tls: {defaultCertificate: {name: default}}")
+		s.Apply()
+		Pass(time.Minute)
+		s.Within(0, "the fallback certificate waits for the first Secret", Presents(unknownHost, fallback))
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
+		first := s.Issue("edge/default", func(*x509.Certificate) {})
+		s.Within(time.Minute, "the first Secret is served", Presents(unknownHost, first))
 
-		s.setSettings("tls: {defaultCertificate: {namespace: certs, name: second}}")
-		s.apply()
-		for _, d := range []disruption{sameLeader, newLeader} {
-			d.do(s)
-			pass(time.Minute)
-			s.within(0, "the certificate is kept after: "+d.name, presents(unknownHost, first))
-			s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes")
+		s.SetSettings("tls: {defaultCertificate: {namespace: certs, name: second}}")
+		s.Apply()
+		for _, d := range []Disruption{SameLeader, NewLeader} {
+			d.Do(s)
+			Pass(time.Minute)
+			s.Within(0, "the certificate is kept after: "+d.Name, Presents(unknownHost, first))
+			s.ExpectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes")
 		}
-		s.addSites("wiki")
-		s.expectUp(promptly, "wiki")
+		s.AddSites("wiki")
+		s.ExpectUp(Promptly, "wiki")
 
-		second := s.issue("certs/second", func(*x509.Certificate) {})
-		s.within(2*time.Minute, "the edit is deployed once its Secret exists", presents(unknownHost, second))
+		second := s.Issue("certs/second", func(*x509.Certificate) {})
+		s.Within(2*time.Minute, "the edit is deployed once its Secret exists", Presents(unknownHost, second))
 
-		s.remove("Secret", "certs/second")
-		s.setSettings("tls: {defaultCertificate: {namespace: certs, name: second}, hsts: max-age=77}")
-		s.apply()
-		s.within(promptly, "a deletion does not wait for an edit", func(f files) bool { return !presents(unknownHost, second)(f) })
-		pass(time.Minute)
-		s.expectServed("max-age=77")
+		s.Remove("Secret", "certs/second")
+		s.SetSettings("tls: {defaultCertificate: {namespace: certs, name: second}, hsts: max-age=77}")
+		s.Apply()
+		s.Within(Promptly, "a deletion does not wait for an edit", func(f Files) bool { return !Presents(unknownHost, second)(f) })
+		Pass(time.Minute)
+		s.ExpectServed("max-age=77")
 	})
 }

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"fmt"
@@ -8,24 +8,25 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 )
 
 // BenchmarkIdleLeader measures, with 3,000 TLS applications, the live heap and the idle minute of a leader that has taken
 // over and deployed four changes. The figures include the fake API server and agent. Run it with -benchtime=1x.
 func BenchmarkIdleLeader(b *testing.B) {
-	s := newLargeScenario(b)
-	s.launch()
-	s.poll(func() bool {
-		return strings.HasPrefix(strings.Join(s.condition(v1alpha1.ConditionRetained), " "), "True")
+	s := NewLargeScenario(b)
+	s.Launch()
+	s.Poll(func() bool {
+		return strings.HasPrefix(strings.Join(s.Condition(v1alpha1.ConditionRetained), " "), "True")
 	})
-	s.leader.end()
+	s.Leader.End()
 
-	s.launch()
-	defer s.leader.end()
+	s.Launch()
+	defer s.Leader.End()
 	for i := range 4 {
-		loaded := len(s.pod.loaded())
-		s.putYAML("Ingress", "team-7/new", `spec: {ingressClassName: holdfast, rules: [`+rule(fmt.Sprint("new.example", i), "/", "app-70")+`]}`)
-		s.poll(func() bool { return len(s.pod.loaded()) > loaded })
+		loaded := len(s.Pod.Loaded())
+		s.PutYAML("Ingress", "team-7/new", `spec: {ingressClassName: holdfast, rules: [`+Rule(fmt.Sprint("new.example", i), "/", "app-70")+`]}`)
+		s.Poll(func() bool { return len(s.Pod.Loaded()) > loaded })
 	}
 
 	time.Sleep(25 * time.Second) // for the checkpoint and its rehearsal

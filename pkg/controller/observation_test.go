@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"testing"
@@ -8,74 +8,60 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
-const (
-	// lockoutLine passes all probes, but makes a busy pod refuse its traffic.
-	lockoutLine   = "  maxconn 7\n"
-	lockoutConfig = configHead + lockoutLine + siteTags + siteBackends
-	// trialTime includes the pause before the next trial.
-	trialTime = api.ObservationTime + time.Second
-)
-
-func (p *proxyPod) setBusy(busy bool) {
-	p.With(func() {
-		p.State.Busy = busy
-		p.RefusesTraffic = func(o fakeagent.Output) bool { return o.Contains(lockoutLine) }
-	})
-}
-
 // runBusyScenario runs a scenario in which s.pod is busy, and a newer pod is idle.
-func runBusyScenario(t *testing.T, test func(t *testing.T, s *scenario, newer *proxyPod)) {
+func runBusyScenario(t *testing.T, test func(t *testing.T, s *Scenario, newer *ProxyPod)) {
 	t.Helper()
-	runCanaryScenario(t, func(t *testing.T, s *scenario) {
-		pass(time.Second)
-		newer := s.addPod()
-		newer.setBusy(false)
-		s.pod.setBusy(true)
-		s.startSites()
+	runCanaryScenario(t, func(t *testing.T, s *Scenario) {
+		Pass(time.Second)
+		newer := s.AddPod()
+		newer.SetBusy(false)
+		s.Pod.SetBusy(true)
+		s.StartSites()
 		test(t, s, newer)
 	})
 }
 
-func (s *scenario) expectLockoutRejected() {
-	s.t.Helper()
-	s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed", "2% of the requests instead of 90%", "not in force",
-		v1alpha1.OverrideCommand(s.template(), s.template().Status.Override))
+func expectLockoutRejected(s *Scenario) {
+	s.T.Helper()
+	s.ExpectCondition(v1alpha1.ConditionReady, "False CanaryFailed", "2% of the requests instead of 90%", "not in force",
+		v1alpha1.OverrideCommand(s.Template(), s.Template().Status.Override))
 }
 
 func TestObservation_RejectsAfterTwoTrials(t *testing.T) {
-	for name, force := range map[string]func(*scenario){
-		"override": (*scenario).overrideRefusal,
-		"ignoreTraffic": func(s *scenario) {
-			template := s.template()
+	for name, force := range map[string]func(*Scenario){
+		"override": (*Scenario).OverrideRefusal,
+		"ignoreTraffic": func(s *Scenario) {
+			template := s.Template()
 			template.Spec.Rollout.IgnoreTraffic = true
-			_, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Update(s.t.Context(), template, metav1.UpdateOptions{})
-			s.must(err)
+			_, err := s.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(Namespace).Update(s.T.Context(), template, metav1.UpdateOptions{})
+			s.Must(err)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runBusyScenario(t, func(t *testing.T, s *scenario, newer *proxyPod) {
-				newer.setBusy(true)
-				s.setConfig(lockoutConfig)
-				pass(time.Second)
-				s.setSite("a/a", "waited")
-				pass(trialTime)
-				s.expectServed("waited")
-				s.expectCondition(v1alpha1.ConditionReady, "Unknown Progressing", "observes its traffic", "first run")
-				pass(trialTime)
-				s.expectLockoutRejected()
-				s.restart()
-				pass(time.Minute)
-				s.expectLockoutRejected()
-				s.expectCanaries(1, newer)
-				s.expectCanaries(1, s.pod)
+			runBusyScenario(t, func(t *testing.T, s *Scenario, newer *ProxyPod) {
+				newer.SetBusy(true)
+				s.SetConfig(LockoutConfig)
+				Pass(time.Second)
+				s.SetSite("a/a", "waited")
+				Pass(TrialTime)
+				s.ExpectServed("waited")
+				s.ExpectCondition(v1alpha1.ConditionReady, "Unknown Progressing", "observes its traffic", "first run")
+				Pass(TrialTime)
+				expectLockoutRejected(s)
+				s.Restart()
+				Pass(time.Minute)
+				expectLockoutRejected(s)
+				s.ExpectCanaries(1, newer)
+				s.ExpectCanaries(1, s.Pod)
 
 				force(s)
-				pass(time.Second)
-				s.expectServed(lockoutLine)
+				Pass(time.Second)
+				s.ExpectServed(LockoutLine)
 			})
 		})
 	}
@@ -83,59 +69,59 @@ func TestObservation_RejectsAfterTwoTrials(t *testing.T) {
 
 func TestObservation_SuccessorRepeatsOnSamePodThatIsNoLongerBusy(t *testing.T) {
 	effort.SkipIfShort(t)
-	runBusyScenario(t, func(t *testing.T, s *scenario, newer *proxyPod) {
-		s.setConfig(lockoutConfig)
-		pass(trialTime)
-		s.pod.setBusy(false)
-		s.restart()
-		pass(trialTime)
-		s.expectLockoutRejected()
-		s.expectCanaries(0, newer)
+	runBusyScenario(t, func(t *testing.T, s *Scenario, newer *ProxyPod) {
+		s.SetConfig(LockoutConfig)
+		Pass(TrialTime)
+		s.Pod.SetBusy(false)
+		s.Restart()
+		Pass(TrialTime)
+		expectLockoutRejected(s)
+		s.ExpectCanaries(0, newer)
 	})
 }
 
 func TestObservation_SuccessorWaitsForBusyPodThatRespondsLast(t *testing.T) {
 	effort.SkipIfShort(t)
-	runBusyScenario(t, func(t *testing.T, s *scenario, newer *proxyPod) {
-		s.pod.With(func() { s.pod.AnnounceDelay = 500 * time.Millisecond })
-		s.restart(func() { s.setConfig(lockoutConfig) })
-		s.expectLockoutRejected()
-		s.expectCanaries(0, newer)
+	runBusyScenario(t, func(t *testing.T, s *Scenario, newer *ProxyPod) {
+		s.Pod.With(func() { s.Pod.AnnounceDelay = 500 * time.Millisecond })
+		s.Restart(func() { s.SetConfig(LockoutConfig) })
+		expectLockoutRejected(s)
+		s.ExpectCanaries(0, newer)
 	})
 }
 
 func TestObservation_OneFailureDoesNotReject(t *testing.T) {
 	effort.SkipIfShort(t)
-	runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
-		s.setConfig(lockoutConfig)
-		pass(trialTime)
-		s.pod.With(func() { s.pod.RefusesTraffic = func(fakeagent.Output) bool { return false } })
-		pass(trialTime)
-		s.expectServed(lockoutLine)
+	runBusyScenario(t, func(t *testing.T, s *Scenario, _ *ProxyPod) {
+		s.SetConfig(LockoutConfig)
+		Pass(TrialTime)
+		s.Pod.With(func() { s.Pod.RefusesTraffic = func(fakeagent.Output) bool { return false } })
+		Pass(TrialTime)
+		s.ExpectServed(LockoutLine)
 	})
 }
 
 func TestObservation_IsSkipped(t *testing.T) {
 	effort.SkipIfShort(t)
-	for name, change := range map[string]func(s *scenario){
-		"idle fleet": func(s *scenario) {
-			s.pod.setBusy(false)
-			s.setConfig(lockoutConfig)
+	for name, change := range map[string]func(s *Scenario){
+		"idle fleet": func(s *Scenario) {
+			s.Pod.SetBusy(false)
+			s.SetConfig(LockoutConfig)
 		},
-		"the busy pod has older images": func(s *scenario) {
-			s.addPodWithImage("newer")
-			pass(time.Second)
-			s.setConfig(lockoutConfig)
+		"the busy pod has older images": func(s *Scenario) {
+			s.AddPodWithImage("newer")
+			Pass(time.Second)
+			s.SetConfig(LockoutConfig)
 		},
-		"PROXY protocol": func(s *scenario) {
-			s.setConfig(lockoutConfig + "frontend proxied\n  bind :81 accept-proxy\n")
+		"PROXY protocol": func(s *Scenario) {
+			s.SetConfig(LockoutConfig + "frontend proxied\n  bind :81 accept-proxy\n")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
+			runBusyScenario(t, func(t *testing.T, s *Scenario, _ *ProxyPod) {
 				change(s)
-				pass(time.Second)
-				s.expectServed(lockoutLine)
+				Pass(time.Second)
+				s.ExpectServed(LockoutLine)
 			})
 		})
 	}
@@ -143,16 +129,16 @@ func TestObservation_IsSkipped(t *testing.T) {
 
 func TestObservation_DoesNotDelayRollback(t *testing.T) {
 	effort.SkipIfShort(t)
-	runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
-		good := s.firstCheckpoint()
-		s.setSite("a/a", "mistake")
-		pass(time.Minute)
-		s.setConfig(harmlessConfig)
-		pass(time.Second)
-		s.expectCanaries(1, s.pod)
-		s.setPin(good)
-		pass(api.ObservationTime / 2)
-		if s.pod.serves("mistake") {
+	runBusyScenario(t, func(t *testing.T, s *Scenario, _ *ProxyPod) {
+		good := s.FirstCheckpoint()
+		s.SetSite("a/a", "mistake")
+		Pass(time.Minute)
+		s.SetConfig(harmlessConfig)
+		Pass(time.Second)
+		s.ExpectCanaries(1, s.Pod)
+		s.SetPin(good)
+		Pass(api.ObservationTime / 2)
+		if s.Pod.Serves("mistake") {
 			t.Error("the rollback waits for the observation")
 		}
 	})
@@ -160,54 +146,54 @@ func TestObservation_DoesNotDelayRollback(t *testing.T) {
 
 func TestObservation_CountsTowardNoDeadline(t *testing.T) {
 	effort.SkipIfShort(t)
-	runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
-		s.pod.setDelay(29 * time.Second)
-		s.setConfig(harmlessConfig)
-		pass(time.Second)
-		s.pod.setDelay(0)
-		s.setSite("a/a", "waited")
-		pass(37 * time.Second)
-		s.expectCondition(v1alpha1.ConditionReady, "Unknown Progressing")
-		pass(3 * time.Second)
-		s.expectServed("maxconn 10", "waited")
-		s.expectCanaries(1, s.pod)
+	runBusyScenario(t, func(t *testing.T, s *Scenario, _ *ProxyPod) {
+		s.Pod.SetDelay(29 * time.Second)
+		s.SetConfig(harmlessConfig)
+		Pass(time.Second)
+		s.Pod.SetDelay(0)
+		s.SetSite("a/a", "waited")
+		Pass(37 * time.Second)
+		s.ExpectCondition(v1alpha1.ConditionReady, "Unknown Progressing")
+		Pass(3 * time.Second)
+		s.ExpectServed("maxconn 10", "waited")
+		s.ExpectCanaries(1, s.Pod)
 	})
 }
 
 // After a rollback, a trial includes the waiting changes of objects. Here, one of them redirects most of the traffic.
 func TestObservation_AfterRollback(t *testing.T) {
 	effort.SkipIfShort(t)
-	const firstConfig = configHead + "  maxconn 8\n" + siteTags + siteBackends
+	const firstConfig = ConfigHead + "  maxconn 8\n" + SiteTags + SiteBackends
 	for name, tc := range map[string]struct {
 		resumeWith string
 		rejected   bool
 	}{
 		"same template":     {resumeWith: harmlessConfig},
 		"reverted template": {resumeWith: firstConfig},
-		"new template":      {resumeWith: lockoutConfig, rejected: true},
+		"new template":      {resumeWith: LockoutConfig, rejected: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runBusyScenario(t, func(_ *testing.T, s *scenario, _ *proxyPod) {
-				oldest := s.firstCheckpoint()
-				s.setConfig(firstConfig)
-				pass(time.Minute)
-				first := s.firstCheckpoint()
-				s.setConfig(harmlessConfig)
-				pass(time.Minute)
+			runBusyScenario(t, func(_ *testing.T, s *Scenario, _ *ProxyPod) {
+				oldest := s.FirstCheckpoint()
+				s.SetConfig(firstConfig)
+				Pass(time.Minute)
+				first := s.FirstCheckpoint()
+				s.SetConfig(harmlessConfig)
+				Pass(time.Minute)
 				for _, name := range []string{oldest, first} {
-					s.setPin(name)
-					pass(20 * time.Second)
-					s.expectCondition(v1alpha1.ConditionReady, "True Pinned")
+					s.SetPin(name)
+					Pass(20 * time.Second)
+					s.ExpectCondition(v1alpha1.ConditionReady, "True Pinned")
 				}
-				s.pod.With(func() { s.pod.RefusesTraffic = func(o fakeagent.Output) bool { return o.Contains("redirected") } })
-				s.setSite("a/a", "redirected")
-				s.setConfig(tc.resumeWith)
-				s.setPin("")
-				pass(time.Minute)
+				s.Pod.With(func() { s.Pod.RefusesTraffic = func(o fakeagent.Output) bool { return o.Contains("redirected") } })
+				s.SetSite("a/a", "redirected")
+				s.SetConfig(tc.resumeWith)
+				s.SetPin("")
+				Pass(time.Minute)
 				if tc.rejected {
-					s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed")
+					s.ExpectCondition(v1alpha1.ConditionReady, "False CanaryFailed")
 				} else {
-					s.expectServed("redirected")
+					s.ExpectServed("redirected")
 				}
 			})
 		})
@@ -216,17 +202,17 @@ func TestObservation_AfterRollback(t *testing.T) {
 
 func TestObservation_OverriddenLockoutDoesNotUndoRollback(t *testing.T) {
 	effort.SkipIfShort(t)
-	runBusyScenario(t, func(_ *testing.T, s *scenario, _ *proxyPod) {
-		good := s.firstCheckpoint()
-		s.setConfig(lockoutConfig)
-		pass(2 * trialTime)
-		s.overrideRefusal()
-		pass(20 * time.Second)
-		s.expectServed(lockoutLine)
-		s.setPin(good)
-		pass(20 * time.Second)
-		s.setPin("")
-		pass(time.Minute)
-		s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed")
+	runBusyScenario(t, func(_ *testing.T, s *Scenario, _ *ProxyPod) {
+		good := s.FirstCheckpoint()
+		s.SetConfig(LockoutConfig)
+		Pass(2 * TrialTime)
+		s.OverrideRefusal()
+		Pass(20 * time.Second)
+		s.ExpectServed(LockoutLine)
+		s.SetPin(good)
+		Pass(20 * time.Second)
+		s.SetPin("")
+		Pass(time.Minute)
+		s.ExpectCondition(v1alpha1.ConditionReady, "False CanaryFailed")
 	})
 }

@@ -48,8 +48,8 @@ func prune(document map[string]any, kind string, parts ...string) {
 	}
 }
 
-// asHAPTIC makes all five kinds look like HAPTIC's.
-func asHAPTIC(document map[string]any) {
+// AsHAPTIC makes all five kinds look like HAPTIC's.
+func AsHAPTIC(document map[string]any) {
 	for _, kind := range []string{"HAProxyCfg", "HAProxyCRTListFile", "HAProxyGeneralFile", "HAProxyMapFile", "HAProxyTemplateConfig"} {
 		prune(document, kind, "root", "spec", "status")
 	}
@@ -100,7 +100,7 @@ func TestCheckCRDSchemas(t *testing.T) {
 	}{
 		{name: "Holdfast's CRDs", edit: func(map[string]any) {}},
 		{
-			name: "all CRDs are HAPTIC's", edit: asHAPTIC,
+			name: "all CRDs are HAPTIC's", edit: AsHAPTIC,
 			dropping: "haproxycfgs.haproxy-haptic.org, haproxycrtlistfiles.haproxy-haptic.org, " +
 				"haproxygeneralfiles.haproxy-haptic.org, haproxymapfiles.haproxy-haptic.org, " +
 				"haproxytemplateconfigs.haproxy-haptic.org",

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
@@ -20,34 +19,30 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// renders returns the number of renders that the leader has accepted.
-func (s *scenario) renders() int {
-	return int(testutil.ToFloat64(s.leader.metrics.Renders.WithLabelValues("accepted")))
-}
-
-func (s *scenario) expectChecks(want int64) {
-	s.t.Helper()
-	if got := s.haproxy.checks.Load(); got != want {
-		s.t.Errorf("haproxy -c ran %d times, want %d", got, want)
+func expectChecks(s *Scenario, want int64) {
+	s.T.Helper()
+	if got := s.Haproxy.Checks.Load(); got != want {
+		s.T.Errorf("haproxy -c ran %d times, want %d", got, want)
 	}
 }
 
 func TestReconciler_DeploysOnlyChangedOutputs(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("a/site", "one")
-		s.restart()
-		pass(10 * time.Minute)
-		s.put("Service", "a/unused", map[string]any{})
-		pass(time.Second)
-		s.setSite("a/site", "two")
-		pass(time.Second)
-		s.expectHistory("one", "two")
-		s.expectChecks(2)
-		if got := s.renders(); got != 3 {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetSite("a/site", "one")
+		s.Restart()
+		Pass(10 * time.Minute)
+		s.Put("Service", "a/unused", map[string]any{})
+		Pass(time.Second)
+		s.SetSite("a/site", "two")
+		Pass(time.Second)
+		s.ExpectHistory("one", "two")
+		expectChecks(s, 2)
+		if got := s.Renders(); got != 3 {
 			t.Errorf("got %d renders, want the first and one for each change", got)
 		}
 	})
@@ -55,20 +50,20 @@ func TestReconciler_DeploysOnlyChangedOutputs(t *testing.T) {
 
 func TestReconciler_RendersPromptlyWhenRendersAreFast(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.restart()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Restart()
 		for i := range 3 { // the events of one change
-			s.setSite("a/site", fmt.Sprint(i))
-			pass(leader.MinQuiet / 2)
+			s.SetSite("a/site", fmt.Sprint(i))
+			Pass(leader.MinQuiet / 2)
 		}
-		pass(leader.MinQuiet)
-		if got := s.renders(); got != 2 {
+		Pass(leader.MinQuiet)
+		if got := s.Renders(); got != 2 {
 			t.Errorf("got %d renders after one change, want 2", got)
 		}
 		for i := range 10 {
-			s.setSite("a/site", fmt.Sprint("x", i))
-			pass(2 * leader.MinQuiet)
-			if got := s.renders(); got != 3+i {
+			s.SetSite("a/site", fmt.Sprint("x", i))
+			Pass(2 * leader.MinQuiet)
+			if got := s.Renders(); got != 3+i {
 				t.Errorf("got %d renders after %d changes", got, i+2)
 			}
 		}
@@ -77,16 +72,16 @@ func TestReconciler_RendersPromptlyWhenRendersAreFast(t *testing.T) {
 
 func TestReconciler_BatchesChangesWhenRendersAreSlow(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.setDelay(leader.MaxQuiet)
-		s.restart()
-		before := s.renders()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Haproxy.SetDelay(leader.MaxQuiet)
+		s.Restart()
+		before := s.Renders()
 		for i := range 60 {
-			s.setSite("a/site", fmt.Sprint("x", i))
-			pass(leader.MaxQuiet / 2)
+			s.SetSite("a/site", fmt.Sprint("x", i))
+			Pass(leader.MaxQuiet / 2)
 		}
-		pass(time.Second)
-		if got := s.renders() - before; got < 8 || got > 13 {
+		Pass(time.Second)
+		if got := s.Renders() - before; got < 8 || got > 13 {
 			t.Errorf("got %d renders in three seconds of changes, want three or four per second", got)
 		}
 	})
@@ -94,68 +89,70 @@ func TestReconciler_BatchesChangesWhenRendersAreSlow(t *testing.T) {
 
 func TestReconciler_DeploysWhenInputsChangeFasterThanChecks(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.setDelay(3 * time.Second)
-		s.launch()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Haproxy.SetDelay(3 * time.Second)
+		s.Launch()
 		for i := range 60 {
-			s.setSite("a/site", fmt.Sprint("v", i))
-			pass(500 * time.Millisecond)
+			s.SetSite("a/site", fmt.Sprint("v", i))
+			Pass(500 * time.Millisecond)
 		}
-		if got := len(s.pod.history()); got < 5 {
+		if got := len(s.Pod.History()); got < 5 {
 			t.Errorf("got %d deployments in 30 seconds of changes, want at least 5", got)
 		}
 	})
 }
 
 func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
-	config := func(text string) func(*scenario) { return func(s *scenario) { s.setConfig(text) } }
+	config := func(text string) func(*Scenario) {
+		return func(s *Scenario) { s.SetConfig(text) }
+	}
 	tests := []struct {
 		name string
-		fail func(*scenario)
+		fail func(*Scenario)
 		want []string
 	}{
 		{"syntax error", config("{{ end }}"), []string{"TemplateInvalid haproxyConfig: line 1: unexpected {{end}}"}},
 		{"render error", config(`{{ fail "broken" }}`), []string{`RenderFailed haproxyConfig: line 1: at <fail "broken">: error calling fail: broken`}},
-		{"unavailable watched resource", func(s *scenario) {
-			s.spec.WatchedResources["absent"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "absent"}
-			s.apply()
+		{"unavailable watched resource", func(s *Scenario) {
+			s.Spec.WatchedResources["absent"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "absent"}
+			s.Apply()
 		}, []string{`InputUnavailable watched resource "absent"`}},
-		{"invalid HTTP resource", func(s *scenario) {
-			s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http:///?token=secret"}}
-			s.apply()
+		{"invalid HTTP resource", func(s *Scenario) {
+			s.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http:///?token=secret"}}
+			s.Apply()
 		}, []string{`TemplateInvalid httpResource "a": url`}},
-		{"output too large to store", func(s *scenario) {
+		{"output too large to store", func(s *Scenario) {
 			noise := make([]byte, 2<<20)
 			_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-			s.web.serve("/large", fmt.Sprintf("%x", noise))
-			s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http://host/large", Critical: true, MaxBytes: new(int64(5 << 20))}}
-			s.spec.Files = map[string]v1alpha1.Template{"large.txt": {Template: `{{ http "a" }}`}}
-			s.apply()
+			s.Web.Serve("/large", fmt.Sprintf("%x", noise))
+			s.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http://host/large", Critical: true, MaxBytes: new(int64(5 << 20))}}
+			s.Spec.Files = map[string]v1alpha1.Template{"large.txt": {Template: `{{ http "a" }}`}}
+			s.Apply()
 		}, []string{"TooLarge", "large.txt"}},
-		{"rejected by HAProxy", config(configHead + "  faulty\n"), []string{"CheckFailed HAProxy 3.0 rejects the configuration: unknown keyword in faulty (from haproxyConfig line 3)"}},
+		{"rejected by HAProxy", config(ConfigHead + "  faulty\n"), []string{"CheckFailed HAProxy 3.0 rejects the configuration: unknown keyword in faulty (from haproxyConfig line 3)"}},
 	}
 	for _, tc := range tests {
 		for _, strict := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/strict=%t", tc.name, strict), func(t *testing.T) {
-				runScenario(t, func(t *testing.T, s *scenario) {
-					s.spec.Recovery.Strict = strict
-					s.setSite("a/site", "one")
-					s.restart()
-					good := s.spec.DeepCopy()
-					before := s.intent()
+				RunScenario(t, func(t *testing.T, s *Scenario) {
+					s.Spec.Recovery.Strict = strict
+					s.SetSite("a/site", "one")
+					s.Restart()
+					good := s.Spec.DeepCopy()
+					before := s.Intent()
 					tc.fail(s)
-					pass(time.Second)
-					s.expectCondition(v1alpha1.ConditionValidated, "False "+tc.want[0], tc.want[1:]...)
-					s.expectHistory("one")
-					if got := s.intent(); !got.Matches(before.PlanID, before.Checksum) {
+					Pass(time.Second)
+					s.ExpectCondition(v1alpha1.ConditionValidated, "False "+tc.want[0], tc.want[1:]...)
+					s.ExpectHistory("one")
+					if got := s.Intent(); !got.Matches(before.PlanID, before.Checksum) {
 						t.Errorf("intent = %v, want %v", got, before)
 					}
-					s.haproxy.verdict.Store(nil)
-					s.setSite("a/site", "three")
-					s.set(*good)
-					pass(2 * time.Second)
-					s.expectHistory("one", "three")
-					s.expectCondition(v1alpha1.ConditionValidated, "True")
+					s.Haproxy.Verdict.Store(nil)
+					s.SetSite("a/site", "three")
+					s.Set(*good)
+					Pass(2 * time.Second)
+					s.ExpectHistory("one", "three")
+					s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 				})
 			})
 		}
@@ -166,24 +163,24 @@ func TestReconciler_UnfinishedCheckIsReported(t *testing.T) {
 	effort.SkipIfShort(t)
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
-			runScenario(t, func(t *testing.T, s *scenario) {
-				s.spec.Recovery.Strict = strict
-				s.setSite("a/site", "one")
-				s.restart()
-				before := s.intent()
-				s.haproxy.verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "took too long"})
-				s.setSite("a/site", "two")
-				pass(2 * time.Second)
-				s.expectCondition(v1alpha1.ConditionValidated, "False CheckUnfinished haproxy -c did not finish: took too long")
-				s.expectHistory("one")
-				if got := s.intent(); !got.Matches(before.PlanID, before.Checksum) {
+			RunScenario(t, func(t *testing.T, s *Scenario) {
+				s.Spec.Recovery.Strict = strict
+				s.SetSite("a/site", "one")
+				s.Restart()
+				before := s.Intent()
+				s.Haproxy.Verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "took too long"})
+				s.SetSite("a/site", "two")
+				Pass(2 * time.Second)
+				s.ExpectCondition(v1alpha1.ConditionValidated, "False CheckUnfinished haproxy -c did not finish: took too long")
+				s.ExpectHistory("one")
+				if got := s.Intent(); !got.Matches(before.PlanID, before.Checksum) {
 					t.Errorf("intent = %v, want %v", got, before)
 				}
-				s.haproxy.verdict.Store(nil)
-				s.setSite("a/site", "three")
-				pass(5 * time.Second)
-				s.expectHistory("one", "three")
-				s.expectCondition(v1alpha1.ConditionValidated, "True")
+				s.Haproxy.Verdict.Store(nil)
+				s.SetSite("a/site", "three")
+				Pass(5 * time.Second)
+				s.ExpectHistory("one", "three")
+				s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 			})
 		})
 	}
@@ -191,30 +188,30 @@ func TestReconciler_UnfinishedCheckIsReported(t *testing.T) {
 
 func TestReconciler_ReportsTemplateErrorWithAllObjects(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("a/site", "one")
-		s.spec.HAProxyConfig.Template = `{{ $_ := required "no object" (first (resources "sites")) }}{{ .noSuchValue }}`
-		s.restart()
-		s.expectCondition(v1alpha1.ConditionValidated, "False", "noSuchValue")
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetSite("a/site", "one")
+		s.Spec.HAProxyConfig.Template = `{{ $_ := required "no object" (first (resources "sites")) }}{{ .noSuchValue }}`
+		s.Restart()
+		s.ExpectCondition(v1alpha1.ConditionValidated, "False", "noSuchValue")
 	})
 }
 
 func isIntentWrite(c fakeapi.Call) bool {
-	return c.Writes() && c.Resource == "leases" && c.Name == retainedName
+	return c.Writes() && c.Resource == "leases" && c.Name == RetainedName
 }
 
 func TestReconciler_RetriesFailedIntentWrite(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("a/site", "one")
-		s.restart()
-		s.failRequests(errors.New("timeout"), isIntentWrite)
-		s.setSite("a/site", "two")
-		pass(5 * time.Second)
-		s.expectHistory("one")
-		s.server.Hooks(fakeapi.Hooks{})
-		pass(leader.RetryBackoff.Max)
-		s.expectHistory("one", "two")
-		s.expectChecks(2)
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetSite("a/site", "one")
+		s.Restart()
+		s.FailRequests(errors.New("timeout"), isIntentWrite)
+		s.SetSite("a/site", "two")
+		Pass(5 * time.Second)
+		s.ExpectHistory("one")
+		s.Server.Hooks(fakeapi.Hooks{})
+		Pass(leader.RetryBackoff.Max)
+		s.ExpectHistory("one", "two")
+		expectChecks(s, 2)
 	})
 }
 
@@ -222,29 +219,29 @@ func TestReconciler_RetriesFailedIntentWrite(t *testing.T) {
 // output would get no checkpoint.
 func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.spec.Recovery.Strict = true
-		s.spec.Maps = version(1).Maps
-		s.spec.Files = version(1).Files
-		s.setSite("a/site", "one")
-		s.restart()
-		good := s.spec.HAProxyConfig.Template
-		s.setConfig(`{{ fail "broken" }}`)
-		s.setSite("a/site", "two")
-		pass(time.Minute)
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Spec.Recovery.Strict = true
+		s.Spec.Maps = Version(1).Maps
+		s.Spec.Files = Version(1).Files
+		s.SetSite("a/site", "one")
+		s.Restart()
+		good := s.Spec.HAProxyConfig.Template
+		s.SetConfig(`{{ fail "broken" }}`)
+		s.SetSite("a/site", "two")
+		Pass(time.Minute)
 		var stopped atomic.Bool
-		s.server.Hooks(fakeapi.Hooks{After: func(_ context.Context, c fakeapi.Call, _ int) error {
+		s.Server.Hooks(fakeapi.Hooks{After: func(_ context.Context, c fakeapi.Call, _ int) error {
 			if isIntentWrite(c) && !stopped.Swap(true) {
-				s.leader.stop()
+				s.Leader.Stop()
 				time.Sleep(10 * time.Millisecond)
 			}
 			return nil
 		}})
-		s.setConfig(good)
-		pass(time.Minute)
-		s.expectHistory("one", "two")
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
-		if got, want := s.newest().Checksum, s.intent().Checksum; got != want || !stopped.Load() {
+		s.SetConfig(good)
+		Pass(time.Minute)
+		s.ExpectHistory("one", "two")
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
+		if got, want := s.Newest().Checksum, s.Intent().Checksum; got != want || !stopped.Load() {
 			t.Errorf("newest checkpoint = %q, want %q; stopped = %t", got, want, stopped.Load())
 		}
 	})
@@ -252,43 +249,43 @@ func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
 
 func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "took too long"})
-		s.setSite("a/site", "one")
-		s.launch()
-		pass(10 * time.Minute)
-		if got := s.haproxy.checks.Load(); got < 5 || got > 30 { // with and without the site, about once a minute
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Haproxy.Verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "took too long"})
+		s.SetSite("a/site", "one")
+		s.Launch()
+		Pass(10 * time.Minute)
+		if got := s.Haproxy.Checks.Load(); got < 5 || got > 30 { // with and without the site, about once a minute
 			t.Errorf("haproxy -c ran %d times in ten minutes, want 5 to 30", got)
 		}
-		s.haproxy.verdict.Store(nil)
-		pass(leader.RetryBackoff.Max + time.Second)
-		s.expectHistory("one")
+		s.Haproxy.Verdict.Store(nil)
+		Pass(leader.RetryBackoff.Max + time.Second)
+		s.ExpectHistory("one")
 	})
 }
 
 func TestReconciler_WaitsForWatchesToSync(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.objects.discoverable = make(chan struct{})
-		s.setSite("a/site", "one")
-		s.launch()
-		pass(leader.SyncGrace - time.Second)
-		if got := s.condition(v1alpha1.ConditionValidated); got != nil {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Objects.Discoverable = make(chan struct{})
+		s.SetSite("a/site", "one")
+		s.Launch()
+		Pass(leader.SyncGrace - time.Second)
+		if got := s.Condition(v1alpha1.ConditionValidated); got != nil {
 			t.Errorf("Validated = %q within the grace period, want none", got)
 		}
-		pass(leader.RetryBackoff.Max)
-		s.expectCondition(v1alpha1.ConditionValidated, "False InputsLoading")
-		close(s.objects.discoverable)
-		pass(leader.RetryBackoff.Max)
-		s.expectHistory("one")
+		Pass(leader.RetryBackoff.Max)
+		s.ExpectCondition(v1alpha1.ConditionValidated, "False InputsLoading")
+		close(s.Objects.Discoverable)
+		Pass(leader.RetryBackoff.Max)
+		s.ExpectHistory("one")
 	})
 }
 
 // endpointHistory returns the last byte of the endpoint in each output that the pod loaded.
-func (p *proxyPod) endpointHistory() (history []int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, files := range p.outputs {
+func endpointHistory(p *ProxyPod) (history []int) {
+	p.Mu.Lock()
+	defer p.Mu.Unlock()
+	for _, files := range p.Outputs {
 		_, rest, _ := strings.Cut(string(files[plan.ConfigPath]), " 10.0.0.")
 		number, _, _ := strings.Cut(rest, ":")
 		n, _ := strconv.Atoi(number) // 0 if the output has no endpoint
@@ -301,44 +298,44 @@ func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
 	effort.SkipIfShort(t)
 	tests := []struct {
 		name   string
-		change func(*scenario)
+		change func(*Scenario)
 		// served is text that the pod must serve after the given number of checks.
 		served string
 		checks int64
 	}{
-		{"new route", func(s *scenario) { s.setSite("new/site", "route") }, "'route'", 1},
-		{"new template", func(s *scenario) { s.setConfig(harmlessConfig) }, "maxconn 10", 1},
-		{"invalid template", func(s *scenario) { s.setConfig(configHead + typo) }, "'one'", 1},
-		{"route that changes during its check", func(s *scenario) {
-			s.setSite("new/site", "first")
-			pass(100 * time.Millisecond)
-			s.setSite("new/site", "second")
+		{"new route", func(s *Scenario) { s.SetSite("new/site", "route") }, "'route'", 1},
+		{"new template", func(s *Scenario) { s.SetConfig(harmlessConfig) }, "maxconn 10", 1},
+		{"invalid template", func(s *Scenario) { s.SetConfig(ConfigHead + Typo) }, "'one'", 1},
+		{"route that changes during its check", func(s *Scenario) {
+			s.SetSite("new/site", "first")
+			Pass(100 * time.Millisecond)
+			s.SetSite("new/site", "second")
 		}, "'second'", 2},
-		{"search", func(s *scenario) {
-			s.setSite("x/site", "faulty")
-			s.setSite("y/site", "route")
+		{"search", func(s *Scenario) {
+			s.SetSite("x/site", "faulty")
+			s.SetSite("y/site", "route")
 		}, "'route'", 4},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			runCanaryScenario(t, func(t *testing.T, s *scenario) {
-				s.setSite("a/site", "one")
-				s.setEndpoint("10.0.0.1")
-				s.restart()
+			runCanaryScenario(t, func(t *testing.T, s *Scenario) {
+				s.SetSite("a/site", "one")
+				s.SetEndpoint("10.0.0.1")
+				s.Restart()
 				const checkTime = 3100 * time.Millisecond
-				s.haproxy.setDelay(checkTime)
+				s.Haproxy.SetDelay(checkTime)
 				tc.change(s)
 				var address string
 				for i := range int(tc.checks)*4 + 1 {
-					pass(800*time.Millisecond - 2*leader.MaxQuiet)
+					Pass(800*time.Millisecond - 2*leader.MaxQuiet)
 					address = fmt.Sprint("10.0.0.", i+2)
-					s.setEndpoint(address)
-					pass(2 * leader.MaxQuiet)
+					s.SetEndpoint(address)
+					Pass(2 * leader.MaxQuiet)
 				}
-				s.expectServed(tc.served)
-				pass(2 * checkTime)
-				s.expectServed(address + ":")
-				if got := s.pod.endpointHistory(); !slices.IsSorted(got) {
+				s.ExpectServed(tc.served)
+				Pass(2 * checkTime)
+				s.ExpectServed(address + ":")
+				if got := endpointHistory(s.Pod); !slices.IsSorted(got) {
 					t.Errorf("endpoints were rolled back: %v", got)
 				}
 			})
@@ -348,47 +345,47 @@ func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
 
 func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setEndpoint("10.0.0.1")
-		s.restart()
-		s.haproxy.setDelay(3 * time.Second)
-		s.setSite("new/site", "route")
-		pass(time.Second)
-		s.setEndpoint("faulty")
-		pass(time.Minute)
-		s.expectHistory("", "route")
-		s.expectHeld("endpoints app/app")
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetEndpoint("10.0.0.1")
+		s.Restart()
+		s.Haproxy.SetDelay(3 * time.Second)
+		s.SetSite("new/site", "route")
+		Pass(time.Second)
+		s.SetEndpoint("faulty")
+		Pass(time.Minute)
+		s.ExpectHistory("", "route")
+		s.ExpectHeld("endpoints app/app")
 	})
 }
 
 func TestQueue_InvalidObjectAffectsOnlyItself(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
 		for _, name := range []string{"w", "x", "y"} {
-			s.setSite(name+"/site", name+"1")
+			s.SetSite(name+"/site", name+"1")
 		}
-		s.restart()
-		s.remove("ConfigMap", "w/site")
-		s.setSite("x/site", "faulty")
-		s.setSite("y/site", "y2")
-		s.setSite("z/site", "faulty too")
-		pass(500 * time.Millisecond)
-		s.expectTags("x1 y2")
-		s.expectHeld("sites x/site", "sites z/site")
-		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "HAProxy 3.0 rejects the configuration: unknown keyword")
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		s.Restart()
+		s.Remove("ConfigMap", "w/site")
+		s.SetSite("x/site", "faulty")
+		s.SetSite("y/site", "y2")
+		s.SetSite("z/site", "faulty too")
+		Pass(500 * time.Millisecond)
+		s.ExpectTags("x1 y2")
+		s.ExpectHeld("sites x/site", "sites z/site")
+		s.ExpectCondition(v1alpha1.ConditionInputsAccepted, "False", "HAProxy 3.0 rejects the configuration: unknown keyword")
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 
-		checks := s.haproxy.checks.Load()
-		s.setSite("y/site", "y3")
-		pass(100 * time.Millisecond)
-		s.expectTags("x1 y3")
-		s.expectChecks(checks + 1)
+		checks := s.Haproxy.Checks.Load()
+		s.SetSite("y/site", "y3")
+		Pass(100 * time.Millisecond)
+		s.ExpectTags("x1 y3")
+		expectChecks(s, checks+1)
 
-		s.setSite("x/site", "x4")
-		s.setSite("z/site", "z4")
-		pass(time.Second)
-		s.expectTags("x4 y3 z4")
-		s.expectHeld()
+		s.SetSite("x/site", "x4")
+		s.SetSite("z/site", "z4")
+		Pass(time.Second)
+		s.ExpectTags("x4 y3 z4")
+		s.ExpectHeld()
 	})
 }
 
@@ -397,49 +394,49 @@ func TestQueue_InvalidObjectAffectsOnlyItself(t *testing.T) {
 func TestQueue_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
 	effort.SkipIfShort(t)
 	requiring := func(value string) string {
-		return configHead + `{{ range resources "sites" }}{{ if ne .data.v "` + value + `" }}{{ fail "wrong value" }}{{ end }}{{ end }}` + siteTags
+		return ConfigHead + `{{ range resources "sites" }}{{ if ne .data.v "` + value + `" }}{{ fail "wrong value" }}{{ end }}{{ end }}` + SiteTags
 	}
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.setDelay(200 * time.Millisecond)
-		s.spec.HAProxyConfig.Template = requiring("old")
-		s.setSite("a/site", "old")
-		s.setSite("b/site", "old")
-		s.restart()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Haproxy.SetDelay(200 * time.Millisecond)
+		s.Spec.HAProxyConfig.Template = requiring("old")
+		s.SetSite("a/site", "old")
+		s.SetSite("b/site", "old")
+		s.Restart()
 		for _, key := range []string{"a/site", "b/site"} {
-			s.setSite(key, "new")
-			pass(time.Second)
+			s.SetSite(key, "new")
+			Pass(time.Second)
 		}
-		s.setConfig(requiring("new"))
-		pass(time.Minute)
-		s.expectHistory("old old", "new new")
-		s.expectHeld()
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		s.SetConfig(requiring("new"))
+		Pass(time.Minute)
+		s.ExpectHistory("old old", "new new")
+		s.ExpectHeld()
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 	})
 }
 
 func TestQueue_NewLeaderRemovesNothingDuringItsSearch(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("a/site", "first")
-		s.restart()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetSite("a/site", "first")
+		s.Restart()
 		want := []string{"first"}
-		s.restart(func() {
+		s.Restart(func() {
 			for i := range 200 {
 				want = append(want, fmt.Sprint("v", i))
-				s.setSite(fmt.Sprintf("n%03d/site", i), fmt.Sprint("v", i))
+				s.SetSite(fmt.Sprintf("n%03d/site", i), fmt.Sprint("v", i))
 				if i == 125 || i == 150 {
-					s.setSite(fmt.Sprintf("n%03d/wrong", i), "faulty")
+					s.SetSite(fmt.Sprintf("n%03d/wrong", i), "faulty")
 				}
 			}
 		})
-		s.expectTags(strings.Join(want, " "))
+		s.ExpectTags(strings.Join(want, " "))
 		served := sets.New[string]()
-		for i, output := range s.pod.history() {
+		for i, output := range s.Pod.History() {
 			if tags := strings.Fields(output); len(served.Insert(tags...)) != len(tags) {
 				t.Errorf("output %d lacks a site that was served before", i)
 			}
 		}
-		s.expectHeld("sites n125/wrong", "sites n150/wrong")
+		s.ExpectHeld("sites n125/wrong", "sites n150/wrong")
 	})
 }
 
@@ -447,82 +444,82 @@ func TestQueue_NewLeaderRemovesNothingDuringItsSearch(t *testing.T) {
 // lists. The other tenant's objects share a name.
 func TestQueue_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("shop/web", "shop")
-		s.put("Service", "shop/web", map[string]any{})
-		s.restart()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetSite("shop/web", "shop")
+		s.Put("Service", "shop/web", map[string]any{})
+		s.Restart()
 		const count = status.MaxListedInputs + 5
-		s.restart(func() {
+		s.Restart(func() {
 			for i := range count {
-				s.setSite(fmt.Sprint("tenant/web", i), "faulty")
+				s.SetSite(fmt.Sprint("tenant/web", i), "faulty")
 			}
 		})
-		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "; and 5 more. ")
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
-		pass(time.Minute)
-		checks := s.haproxy.checks.Load()
-		pass(time.Minute)
-		s.expectChecks(checks) // the search has ended, and its retries back off
+		s.ExpectCondition(v1alpha1.ConditionInputsAccepted, "False", "; and 5 more. ")
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
+		Pass(time.Minute)
+		checks := s.Haproxy.Checks.Load()
+		Pass(time.Minute)
+		expectChecks(s, checks) // the search has ended, and its retries back off
 		for i := range count {
-			s.remove("ConfigMap", fmt.Sprint("tenant/web", i))
+			s.Remove("ConfigMap", fmt.Sprint("tenant/web", i))
 		}
-		pass(time.Second)
-		s.expectHeld()
-		s.expectHistory("shop")
+		Pass(time.Second)
+		s.ExpectHeld()
+		s.ExpectHistory("shop")
 	})
 }
 
 func TestQueue_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.setDelay(50 * time.Millisecond)
-		s.restart()
-		s.leader.end()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Haproxy.SetDelay(50 * time.Millisecond)
+		s.Restart()
+		s.Leader.End()
 		revision := 0
 		flap := func(d time.Duration) {
-			for end := time.Now().Add(d); time.Now().Before(end); pass(250 * time.Millisecond) {
+			for end := time.Now().Add(d); time.Now().Before(end); Pass(250 * time.Millisecond) {
 				revision++
 				for i := range 20 {
-					s.setSite(fmt.Sprint("tenant/site", i), fmt.Sprint("faulty", revision))
+					s.SetSite(fmt.Sprint("tenant/site", i), fmt.Sprint("faulty", revision))
 				}
 			}
 		}
 		flap(time.Second)
-		s.setSite("valid/site", "first")
-		s.launch()
+		s.SetSite("valid/site", "first")
+		s.Launch()
 		flap(5 * time.Second)
-		s.expectTags("first")
-		s.setSite("valid/site", "second")
+		s.ExpectTags("first")
+		s.SetSite("valid/site", "second")
 		flap(4 * time.Second)
-		s.expectTags("second")
+		s.ExpectTags("second")
 	})
 }
 
 func TestReconciler_NewApplicationIsRenderedOnce(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
 		const gap = 200 * time.Millisecond
-		s.useIngressLibrary("{}", "[]")
-		s.restart()
-		before := s.renders()
+		s.UseIngressLibrary("{}", "[]")
+		s.Restart()
+		before := s.Renders()
 		expectRenders := func(after string, want int) {
 			t.Helper()
-			if got := s.renders() - before; got != want {
+			if got := s.Renders() - before; got != want {
 				t.Errorf("%d renders after %s, want %d", got, after, want)
 			}
 		}
 
-		certificate := s.setCertificate("shop/new", true)
-		pass(gap)
-		s.putYAML("Service", "shop/new", `spec: {ports: [{port: 80}]}`)
-		pass(gap)
+		certificate := s.SetCertificate("shop/new", true)
+		Pass(gap)
+		s.PutYAML("Service", "shop/new", `spec: {ports: [{port: 80}]}`)
+		Pass(gap)
 		expectRenders("the Secret and the Service", 0)
-		s.putYAML("Ingress", "shop/new", `spec: {ingressClassName: holdfast, tls: [{secretName: new}], rules: [{host: shop.example, http: {paths: [
+		s.PutYAML("Ingress", "shop/new", `spec: {ingressClassName: holdfast, tls: [{secretName: new}], rules: [{host: shop.example, http: {paths: [
 			{path: /new, pathType: Prefix, backend: {service: {name: new, port: {number: 80}}}}]}}]}`)
-		pass(gap)
+		Pass(gap)
 		expectRenders("the Ingress", 1)
-		pass(10 * time.Second)
+		Pass(10 * time.Second)
 		expectRenders("a pause", 1)
-		s.expectServed(certificate, "shop_new_80")
+		s.ExpectServed(certificate, "shop_new_80")
 	})
 }

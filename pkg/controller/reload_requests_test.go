@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 )
 
 // The requests for one template change, excluding Lease renewals, grow with the number of pods
@@ -17,7 +18,7 @@ func TestRequests_ReloadScalesWithPods(t *testing.T) {
 	// Dropping the delta reads the Leases three times, and the term check for deleting its Secret twice.
 	const mostReads = most + 3 + 2
 	spec := func(v int) v1alpha1.HAProxyTemplateConfigSpec {
-		s := version(v)
+		s := Version(v)
 		s.Files = nil
 		s.Maps = map[string]v1alpha1.Template{}
 		for i := range maps {
@@ -25,23 +26,23 @@ func TestRequests_ReloadScalesWithPods(t *testing.T) {
 		}
 		return s
 	}
-	install(t, func(t *testing.T, in *installation) {
+	Install(t, func(t *testing.T, in *Installation) {
 		for range pods {
-			in.addPod()
+			in.AddPod()
 		}
-		in.set(spec(1))
-		in.start("c1")
-		pass(5 * time.Minute)
+		in.Set(spec(1))
+		in.Start("c1")
+		Pass(5 * time.Minute)
 		// countRequests counts the requests of the next two minutes.
 		countRequests := func() (writes, reads int, what []string) {
-			in.server.ResetRequests()
-			pass(2 * time.Minute)
-			for _, r := range in.server.Requests() {
+			in.Server.ResetRequests()
+			Pass(2 * time.Minute)
+			for _, r := range in.Server.Requests() {
 				switch {
-				case r.Client != "c1" || text(r) == "update leases web-leader":
+				case r.Client != "c1" || DescribeRequest(r) == "update leases web-leader":
 				case r.Writes():
 					writes++
-					what = append(what, text(r))
+					what = append(what, DescribeRequest(r))
 				case r.Resource == "leases" && r.Verb == "get":
 					reads++
 				}
@@ -52,8 +53,8 @@ func TestRequests_ReloadScalesWithPods(t *testing.T) {
 		for v := 2; v <= 4; v++ {
 			// A change restarts the timers of periodic work. If the next change came exactly two minutes later, it would
 			// race with that work, whose requests could then be counted as the change's.
-			pass(7 * time.Second)
-			in.set(spec(v))
+			Pass(7 * time.Second)
+			in.Set(spec(v))
 			if writes, reads, what := countRequests(); writes-periodic > most || reads-idle > mostReads {
 				t.Errorf("change %d: %d writes and %d reads of Leases, want at most %d and %d:\n%s",
 					v, writes-periodic, reads-idle, most, mostReads, strings.Join(what, "\n"))

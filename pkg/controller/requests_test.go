@@ -1,41 +1,36 @@
-package controller
+package controller_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
-	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
-
-func text(r fakeapi.Request) string {
-	return strings.TrimRight(strings.Join([]string{r.Verb, r.Resource, r.Name, r.Subresource}, " "), " ")
-}
 
 // An idle installation only renews its Lease, reports every 15 seconds and reads.
 func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
-	install(t, func(t *testing.T, in *installation) {
-		in.addPod()
-		in.addPod()
-		in.set(version(1))
-		in.start("c1")
-		in.start("c2")
-		pass(5 * time.Minute)
-		if got := in.report().Rehearsal; got == nil || got.Answer != fencing.RehearsalTrue {
+	Install(t, func(t *testing.T, in *Installation) {
+		in.AddPod()
+		in.AddPod()
+		in.Set(Version(1))
+		in.Start("c1")
+		in.Start("c2")
+		Pass(5 * time.Minute)
+		if got := in.Report().Rehearsal; got == nil || got.Answer != fencing.RehearsalTrue {
 			t.Errorf("rehearsal = %+v, want one with the answer yes", got)
 		}
-		in.server.ResetRequests()
+		in.Server.ResetRequests()
 		idle := effort.Choose(time.Hour, 10*time.Minute)
-		pass(idle)
+		Pass(idle)
 		writes := map[string]int{}
 		writers := map[string]bool{}
-		for _, r := range in.server.Requests() {
+		for _, r := range in.Server.Requests() {
 			if r.Writes() {
-				writes[text(r)]++
+				writes[DescribeRequest(r)]++
 				writers[r.Client] = true
 			}
 		}

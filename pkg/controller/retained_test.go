@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"fmt"
@@ -9,24 +9,25 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // blockRendering deletes an object that the template requires.
 func (s *churnScenario) blockRendering() {
-	s.remove("Secret", "platform/auth")
-	pass(time.Second)
-	s.expectCondition(v1alpha1.ConditionValidated, "False RenderFailed")
+	s.Remove("Secret", "platform/auth")
+	Pass(time.Second)
+	s.ExpectCondition(v1alpha1.ConditionValidated, "False RenderFailed")
 }
 
 // deployWithoutCheckpoint deploys an output whose checkpoint waits for the publish interval.
 func (s *churnScenario) deployWithoutCheckpoint() {
 	for _, value := range []string{"one", "two"} {
-		s.setSite("shop/shop", value)
-		pass(time.Second)
+		s.SetSite("shop/shop", value)
+		Pass(time.Second)
 	}
-	if s.newest().Checksum == s.intent().Checksum {
-		s.t.Fatal("the intended output already has a checkpoint")
+	if s.Newest().Checksum == s.Intent().Checksum {
+		s.T.Fatal("the intended output already has a checkpoint")
 	}
 }
 
@@ -36,16 +37,16 @@ func TestRetained_EndpointChangeWhileBlockedLeavesIntentRecoverable(t *testing.T
 			runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
 				s.blockRendering()
 				s.churn(3)
-				if s.pod.serves(s.address() + ":80") {
+				if s.Pod.Serves(s.address() + ":80") {
 					t.Error("a listed server has changed although rendering is blocked")
 				}
-				pass(10 * time.Minute)
-				if newest, intent := s.newest().Checksum, s.intent().Checksum; newest != intent {
+				Pass(10 * time.Minute)
+				if newest, intent := s.Newest().Checksum, s.Intent().Checksum; newest != intent {
 					t.Errorf("the newest checkpoint is %s, want the intent's, %s", newest, intent)
 				}
-				s.expectCondition(v1alpha1.ConditionRetained, "True")
-				s.crashLeader()
-				if loaded := s.recoverPod().loaded(); len(loaded) != 1 || loaded[0] != "recovered "+s.intent().PlanID {
+				s.ExpectCondition(v1alpha1.ConditionRetained, "True")
+				s.CrashLeader()
+				if loaded := s.recoverPod().Loaded(); len(loaded) != 1 || loaded[0] != "recovered "+s.Intent().PlanID {
 					t.Errorf("the new pod loaded %q, want the intended plan from its checkpoint", loaded)
 				}
 			})
@@ -58,15 +59,15 @@ func TestRetained_IsFalseWhileStrictModeHoldsReceipt(t *testing.T) {
 	runChurnScenario(t, true, func(t *testing.T, s *churnScenario) {
 		s.deployWithoutCheckpoint()
 		s.blockRendering()
-		pass(2 * time.Minute)
-		s.expectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(fleetstatus.ReasonNoCheckpoint))
+		Pass(2 * time.Minute)
+		s.ExpectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(fleetstatus.ReasonNoCheckpoint))
 
 		// The next render releases the latch, although its output is unchanged.
-		held := s.intent().Checksum
-		s.put("Secret", "platform/auth", map[string]any{})
-		pass(time.Minute)
-		s.expectCondition(v1alpha1.ConditionRetained, "True")
-		if got := s.newest().Checksum; got != held {
+		held := s.Intent().Checksum
+		s.Put("Secret", "platform/auth", map[string]any{})
+		Pass(time.Minute)
+		s.ExpectCondition(v1alpha1.ConditionRetained, "True")
+		if got := s.Newest().Checksum; got != held {
 			t.Errorf("the newest checkpoint is %s, want that of the held receipt, %s", got, held)
 		}
 	})
@@ -78,10 +79,10 @@ func TestRetained_BlockedLeaderCorrectsConditionOfPredecessor(t *testing.T) {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			runChurnScenario(t, strict, func(_ *testing.T, s *churnScenario) {
 				s.deployWithoutCheckpoint()
-				s.crashLeader()
-				s.expectCondition(v1alpha1.ConditionRetained, "True")
+				s.CrashLeader()
+				s.ExpectCondition(v1alpha1.ConditionRetained, "True")
 				s.recoverPod()
-				s.expectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(fleetstatus.ReasonNoCheckpoint))
+				s.ExpectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(fleetstatus.ReasonNoCheckpoint))
 			})
 		})
 	}
@@ -90,12 +91,12 @@ func TestRetained_BlockedLeaderCorrectsConditionOfPredecessor(t *testing.T) {
 func TestReconciler_LeaderWithOutputDoesNotRecover(t *testing.T) {
 	runChurnScenario(t, true, func(t *testing.T, s *churnScenario) {
 		s.blockRendering()
-		pod := s.addPod()
-		pass(time.Minute)
-		if loaded := pod.loaded(); len(loaded) != 1 || loaded[0] != "rendered "+s.intent().PlanID {
+		pod := s.AddPod()
+		Pass(time.Minute)
+		if loaded := pod.Loaded(); len(loaded) != 1 || loaded[0] != "rendered "+s.Intent().PlanID {
 			t.Errorf("the new pod loaded %q, want the leader's own output", loaded)
 		}
-		if events := append(s.warnings(selection.EventActive), s.warnings(selection.EventUnavailable)...); len(events) > 0 {
+		if events := append(s.Warnings(selection.EventActive), s.Warnings(selection.EventUnavailable)...); len(events) > 0 {
 			t.Errorf("recovery events %q, want none", events)
 		}
 	})

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -24,51 +25,51 @@ import (
 type work struct{ CheckpointReads, Verifications int }
 
 // expectWork compares the work from the start of do until the next apply. Reading a checkpoint takes readTime.
-func (s *scenario) expectWork(want work, readTime time.Duration, do func()) {
-	s.t.Helper()
+func expectWork(s *Scenario, want work, readTime time.Duration, do func()) {
+	s.T.Helper()
 	var reads atomic.Int64
-	s.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
-		if c.Verb == "get" && c.Resource == "haproxycfgs" && c.Name != checkpoint.OrdinaryName(tplName) {
+	s.Server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
+		if c.Verb == "get" && c.Resource == "haproxycfgs" && c.Name != checkpoint.OrdinaryName(TemplateName) {
 			reads.Add(1)
 			wakeup.Sleep(ctx, readTime, nil)
 		}
 		return ctx.Err()
 	}})
-	s.pod.With(func() {
-		s.pod.BlockingReads = 0
-		s.pod.Patches = 0
+	s.Pod.With(func() {
+		s.Pod.BlockingReads = 0
+		s.Pod.Patches = 0
 	})
 	var got atomic.Pointer[work]
-	s.fleet.beforeApply.Store(new(func() {
-		s.pod.With(func() { got.CompareAndSwap(nil, &work{int(reads.Load()), s.pod.BlockingReads}) })
+	s.Fleet.BeforeApply.Store(new(func() {
+		s.Pod.With(func() { got.CompareAndSwap(nil, &work{int(reads.Load()), s.Pod.BlockingReads}) })
 	}))
 	do()
-	pass(30 * time.Second)
+	Pass(30 * time.Second)
 	if diff := cmp.Diff(&want, got.Load()); diff != "" {
-		s.t.Errorf("work before the apply (-want +got):\n%s", diff)
+		s.T.Errorf("work before the apply (-want +got):\n%s", diff)
 	}
 }
 
 // expectPatch checks that the first pod has got only a difference since its counter was reset.
-func (s *scenario) expectPatch() {
-	s.pod.With(func() {
-		if s.pod.Patches != 1 {
-			s.t.Errorf("the pod got %d patches, want 1", s.pod.Patches)
+func expectPatch(s *Scenario) {
+	s.Pod.With(func() {
+		if s.Pod.Patches != 1 {
+			s.T.Errorf("the pod got %d patches, want 1", s.Pod.Patches)
 		}
 	})
 }
 
 func TestReuse_RollbackReadsOnlyPinnedCheckpoint(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("a/a", "one")
-		s.restart()
-		earlier := s.firstCheckpoint()
-		s.setSite("a/a", "two")
-		pass(20 * time.Second)
-		s.haproxy.checks.Store(0)
-		s.expectWork(work{CheckpointReads: 1}, 0, func() { s.setPin(earlier) })
-		s.expectPatch()
-		if got := s.haproxy.checks.Load(); got != 1 {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetSite("a/a", "one")
+		s.Restart()
+		earlier := s.FirstCheckpoint()
+		s.SetSite("a/a", "two")
+		Pass(20 * time.Second)
+		s.Haproxy.Checks.Store(0)
+		expectWork(s, work{CheckpointReads: 1}, 0, func() { s.SetPin(earlier) })
+		expectPatch(s)
+		if got := s.Haproxy.Checks.Load(); got != 1 {
 			t.Errorf("%d checks could skip accepted certificates, want 1", got)
 		}
 	})
@@ -76,14 +77,14 @@ func TestReuse_RollbackReadsOnlyPinnedCheckpoint(t *testing.T) {
 
 func TestReuse_PinWithoutReloadIsFollowedByDriftCheck(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("a/a", "one")
-		s.restart()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.SetSite("a/a", "one")
+		s.Restart()
 		pinned := time.Now()
-		s.setPin(s.firstCheckpoint())
-		pass(5 * time.Second)
-		s.pod.With(func() {
-			if s.pod.VerifiedAt.Before(pinned) {
+		s.SetPin(s.FirstCheckpoint())
+		Pass(5 * time.Second)
+		s.Pod.With(func() {
+			if s.Pod.VerifiedAt.Before(pinned) {
 				t.Error("the pod has not been verified since the pin was set")
 			}
 		})
@@ -92,38 +93,38 @@ func TestReuse_PinWithoutReloadIsFollowedByDriftCheck(t *testing.T) {
 
 func TestReuse_LeaderAppliesPinBeforeStandbyCan(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(_ *testing.T, s *scenario) {
-		s.setSite("a/a", "one")
-		s.restart()
-		standby := s.start("standby")
-		defer standby.end()
-		earlier := s.firstCheckpoint()
-		s.setSite("a/a", "two")
-		pass(20 * time.Second)
+	RunScenario(t, func(_ *testing.T, s *Scenario) {
+		s.SetSite("a/a", "one")
+		s.Restart()
+		standby := s.Start("standby")
+		defer standby.End()
+		earlier := s.FirstCheckpoint()
+		s.SetSite("a/a", "two")
+		Pass(20 * time.Second)
 		// The standby would read the Lease just after the leader has released it.
-		delays := map[string]time.Duration{"standby": 70 * time.Millisecond, s.leader.name: 50 * time.Millisecond}
-		s.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
+		delays := map[string]time.Duration{"standby": 70 * time.Millisecond, s.Leader.Name: 50 * time.Millisecond}
+		s.Server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
 			if c.Verb == "get" && c.Resource == "leases" {
 				wakeup.Sleep(ctx, delays[c.Client], nil)
 			}
 			return ctx.Err()
 		}})
-		s.pod.With(func() { s.pod.Patches = 0 })
-		s.setPin(earlier)
-		pass(10 * time.Second)
-		s.expectPatch()
+		s.Pod.With(func() { s.Pod.Patches = 0 })
+		s.SetPin(earlier)
+		Pass(10 * time.Second)
+		expectPatch(s)
 	})
 }
 
 func TestReuse_NewLeaderReadsSlowCheckpointOnce(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(_ *testing.T, s *scenario) {
-		s.setSite("a/a", "one")
-		s.restart()
-		s.leader.end()
-		s.setSite("a/a", "two")
-		s.expectWork(work{CheckpointReads: 1}, 7*time.Second, s.launch)
-		s.expectPatch()
+	RunScenario(t, func(_ *testing.T, s *Scenario) {
+		s.SetSite("a/a", "one")
+		s.Restart()
+		s.Leader.End()
+		s.SetSite("a/a", "two")
+		expectWork(s, work{CheckpointReads: 1}, 7*time.Second, s.Launch)
+		expectPatch(s)
 	})
 }
 
@@ -131,16 +132,16 @@ func TestReuse_RecoveryFromDeltaReadsAndVerifiesOnce(t *testing.T) {
 	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
 		for _, value := range []string{"two", "three"} {
-			s.setSite("a/a", value)
-			pass(3 * time.Second)
+			s.SetSite("a/a", value)
+			Pass(3 * time.Second)
 		}
-		s.crashLeader()
-		pass(30 * time.Second)
+		s.CrashLeader()
+		Pass(30 * time.Second)
 		// The new pod also triggers a rehearsal, which reads the checkpoint too.
-		s.expectWork(work{CheckpointReads: 2, Verifications: 1}, 2*time.Second, func() { s.addPod() })
-		s.pod.With(func() {
-			if s.pod.BlockingReads != 1 {
-				s.t.Errorf("the serving pod was verified %d times, want 1", s.pod.BlockingReads)
+		expectWork(s.Scenario, work{CheckpointReads: 2, Verifications: 1}, 2*time.Second, func() { s.AddPod() })
+		s.Pod.With(func() {
+			if s.Pod.BlockingReads != 1 {
+				s.T.Errorf("the serving pod was verified %d times, want 1", s.Pod.BlockingReads)
 			}
 		})
 	})
@@ -148,14 +149,14 @@ func TestReuse_RecoveryFromDeltaReadsAndVerifiesOnce(t *testing.T) {
 
 func TestStoredInputs_PiecesAreReadConcurrently(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
 		for i := range 4 {
-			s.setSite(fmt.Sprintf("n%d/a", i), "one")
+			s.SetSite(fmt.Sprintf("n%d/a", i), "one")
 		}
-		s.restart()
+		s.Restart()
 		var running atomic.Int64
 		var overlapped atomic.Bool
-		s.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
+		s.Server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
 			if c.Verb == "get" && strings.HasPrefix(c.Name, convert.InputSecretPrefix) {
 				overlapped.CompareAndSwap(false, running.Add(1) > 1)
 				wakeup.Sleep(ctx, time.Millisecond, nil)
@@ -163,7 +164,7 @@ func TestStoredInputs_PiecesAreReadConcurrently(t *testing.T) {
 			}
 			return nil
 		}})
-		s.restart()
+		s.Restart()
 		if !overlapped.Load() {
 			t.Error("the pieces were read one after another")
 		}
@@ -172,15 +173,15 @@ func TestStoredInputs_PiecesAreReadConcurrently(t *testing.T) {
 
 func TestReuse_UnchangedSpecIsNotExpandedAgain(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
 		var expansions atomic.Int64
-		s.library = &leader.Library{Expand: func(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
+		s.Library = &leader.Library{Expand: func(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
 			expansions.Add(1)
 			return library.Expand(spec, namespace)
 		}}
-		s.restart()
-		s.setSite("a/a", "one")
-		pass(time.Minute)
+		s.Restart()
+		s.SetSite("a/a", "one")
+		Pass(time.Minute)
 		if got := expansions.Load(); got != 3 {
 			t.Errorf("%d expansions, want one each for the watches, the first report and the renderer", got)
 		}

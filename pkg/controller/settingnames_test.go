@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -24,18 +25,18 @@ func replaceInContext(spec *v1alpha1.HAProxyTemplateConfigSpec, from, to string)
 }
 
 func TestMisplacedSetting_EditIsHeld(t *testing.T) {
-	for name, start := range misplacedSettings {
+	for name, start := range effort.Cases(misplacedSettings) {
 		t.Run(name, func(t *testing.T) {
-			runTenants(t, func(_ *testing.T, s *tenants) {
-				s.restart()
-				s.keepUp("shop", "blog")
-				replaceInContext(&s.spec, startOfSettings, start)
-				s.apply()
-				pass(time.Minute)
-				s.expectCondition(v1alpha1.ConditionValidated, "False TemplateInvalid", name)
+			RunTenants(t, func(_ *testing.T, s *Tenants) {
+				s.Restart()
+				s.KeepUp("shop", "blog")
+				replaceInContext(&s.Spec, startOfSettings, start)
+				s.Apply()
+				Pass(time.Minute)
+				s.ExpectCondition(v1alpha1.ConditionValidated, "False TemplateInvalid", name)
 
-				s.addSites("wiki")
-				s.expectUp(time.Minute, "wiki")
+				s.AddSites("wiki")
+				s.ExpectUp(time.Minute, "wiki")
 			})
 		})
 	}
@@ -45,30 +46,30 @@ func TestMisplacedSetting_StoredTemplateBlocksFleet(t *testing.T) {
 	effort.SkipIfShort(t)
 	for name, start := range misplacedSettings {
 		t.Run(name, func(t *testing.T) {
-			runTenants(t, func(t *testing.T, s *tenants) {
+			RunTenants(t, func(t *testing.T, s *Tenants) {
 				// Release v1 accepts the misplaced setting.
-				corrected := s.spec.DeepCopy()
-				s.library = &leader.Library{Release: "v1", Expand: func(*v1alpha1.HAProxyTemplateConfigSpec, string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
+				corrected := s.Spec.DeepCopy()
+				s.Library = &leader.Library{Release: "v1", Expand: func(*v1alpha1.HAProxyTemplateConfigSpec, string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
 					return corrected, nil
 				}}
-				replaceInContext(&s.spec, startOfSettings, start)
-				s.restart()
-				s.keepUp("shop", "blog")
-				before := s.intent().PlanID
+				replaceInContext(&s.Spec, startOfSettings, start)
+				s.Restart()
+				s.KeepUp("shop", "blog")
+				before := s.Intent().PlanID
 
-				s.upgrade("v2", "")
-				s.addSites("wiki")
-				fresh := s.addProxy()
-				pass(time.Minute)
-				s.expectCondition(v1alpha1.ConditionStalled, "True TemplateInvalid", name)
-				s.expectCheckpointOnly(fresh)
-				if after := s.intent().PlanID; after != before {
+				s.Upgrade("v2", "")
+				s.AddSites("wiki")
+				fresh := s.AddProxy()
+				Pass(time.Minute)
+				s.ExpectCondition(v1alpha1.ConditionStalled, "True TemplateInvalid", name)
+				s.ExpectCheckpointOnly(fresh)
+				if after := s.Intent().PlanID; after != before {
 					t.Errorf("the output changed from %s to %s, so it may have lost a protection", before, after)
 				}
 
-				s.spec = *corrected
-				s.apply()
-				s.expectUp(2*trialTime, "wiki")
+				s.Spec = *corrected
+				s.Apply()
+				s.ExpectUp(2*TrialTime, "wiki")
 			})
 		})
 	}

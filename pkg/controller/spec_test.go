@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"fmt"
@@ -19,96 +19,66 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/manifests/templateschema"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
-	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
-const templateResource = "haproxytemplateconfigs"
-
-func (in *installation) untypedTemplates() dynamic.ResourceInterface {
-	client := dynamic.NewForConfigOrDie(in.server.Config(fakeapi.Admin))
-	return client.Resource(v1alpha1.SchemeGroupVersion.WithResource(templateResource)).Namespace(namespace)
-}
-
-func (in *installation) storedSpec() jsonObject {
-	return in.server.Objects(templateResource)[0]["spec"].(jsonObject)
+func untypedTemplates(in *Installation) dynamic.ResourceInterface {
+	client := dynamic.NewForConfigOrDie(in.Server.Config(fakeapi.Admin))
+	return client.Resource(v1alpha1.SchemeGroupVersion.WithResource(TemplateResource)).Namespace(Namespace)
 }
 
 // updateSpec returns the CRD's refusal, if any.
-func (in *installation) updateSpec(spec jsonObject) error {
-	template := (&unstructured.Unstructured{Object: in.server.Objects(templateResource)[0]}).DeepCopy()
+func updateSpec(in *Installation, spec JSONObject) error {
+	template := (&unstructured.Unstructured{Object: in.Server.Objects(TemplateResource)[0]}).DeepCopy()
 	template.Object["spec"] = spec
-	_, err := in.untypedTemplates().Update(in.t.Context(), template, metav1.UpdateOptions{})
+	_, err := untypedTemplates(in).Update(in.T.Context(), template, metav1.UpdateOptions{})
 	return err
-}
-
-// forceSpec bypasses the CRD.
-func (in *installation) forceSpec(spec jsonObject) {
-	in.t.Helper()
-	in.must(in.server.StoreSpec(in.server.Objects(templateResource)[0], spec))
 }
 
 // crashAll kills the leader and restarts the recovery controller.
 func (s *recoveryScenario) crashAll() {
-	s.crashLeader()
-	s.recovery.end()
-	s.recovery = s.start(recoveryName, recoveryOnly)
-}
-
-// startLeader starts a controller, and leaves the template as it is.
-func (s *scenario) startLeader() {
-	s.started++
-	s.leader = s.start(fmt.Sprint("c", s.started))
-}
-
-// expectNewPodStarts allows for the longest leaseDuration and retryPeriod.
-func (s *scenario) expectNewPodStarts() {
-	s.t.Helper()
-	pod := s.addPod()
-	polling.Pace{Delay: time.Second, Synctest: true}.Eventually(s.t, "starting a new pod", 12*time.Minute, func() error {
-		if len(pod.loaded()) == 0 {
-			return fmt.Errorf("it loaded nothing; Ready: %q", s.condition(v1alpha1.ConditionReady))
-		}
-		return nil
-	})
+	s.CrashLeader()
+	s.recovery.End()
+	s.recovery = s.Start(RecoveryName, recoveryOnly)
 }
 
 // expectRecoveryAfterRestarts starts a pod with a new recovery controller alone, and then one with a new controller alone.
 func (s *recoveryScenario) expectRecoveryAfterRestarts() {
-	s.t.Helper()
-	pass(15 * time.Second)
+	s.T.Helper()
+	Pass(15 * time.Second)
 	s.crashAll()
-	spec := s.template().Spec
+	spec := s.Template().Spec
 	electionIsOff := cmp.Equal(spec.Controller.LeaderElection.Enabled, new(false))
 	if !spec.Recovery.Strict && !electionIsOff {
-		s.expectNewPodStarts()
+		s.ExpectNewPodStarts()
 	}
-	s.recovery.end()
-	s.startLeader()
-	s.expectNewPodStarts()
+	s.recovery.End()
+	s.StartLeader()
+	s.ExpectNewPodStarts()
 }
 
 // useTemplateFor stores a template that may have the value's field.
-func (s *scenario) useTemplateFor(v specValue) {
+func useTemplateFor(s *Scenario, v specValue) {
 	if v.isIngressSetting() {
-		s.useIngressLibrary("{}", "[]")
+		s.UseIngressLibrary("{}", "[]")
 	}
-	s.apply()
+	s.Apply()
 }
 
 // admittedValues returns the values that the CRD admits as an edit, without those that have the same effect.
 func admittedValues(t *testing.T, values []specValue) (admitted []specValue) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useTemplateFor(values[0])
-		base := s.storedSpec()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		useTemplateFor(s, values[0])
+		base := s.StoredSpec()
 		seen := map[string]bool{fmt.Sprint(base): true}
 		isCovered := map[string]bool{}
 		for _, v := range values {
 			spec := merged(base, v.patch())
-			err := s.updateSpec(spec)
+			err := updateSpec(s.Installation, spec)
 			isCovered[v.path] = isCovered[v.path] || err == nil
-			problems := decode[v1alpha1.HAProxyTemplateConfig](t, jsonObject{"spec": spec}).Spec.Problems
+			problems := Decode[v1alpha1.HAProxyTemplateConfig](t, JSONObject{"spec": spec}).Spec.Problems
 			hasWrongType := err != nil && strings.Contains(err.Error(), "must be of type") && !cmp.Equal(v.value, []any{nil})
 			isUnusableDuration := err != nil && durationBounds(v.field) != nil
 			isUnknown := strings.Contains(fmt.Sprint(v.value), unknownField)
@@ -121,14 +91,14 @@ func admittedValues(t *testing.T, values []specValue) (admitted []specValue) {
 			if err != nil {
 				continue
 			}
-			if problems := s.template().Spec.Problems; len(problems) > 0 {
+			if problems := s.Template().Spec.Problems; len(problems) > 0 {
 				t.Errorf("the CRD admits %s, but it cannot be decoded: %q", v, problems)
 			}
-			if effect := fmt.Sprint(s.storedSpec()); !seen[effect] {
+			if effect := fmt.Sprint(s.StoredSpec()); !seen[effect] {
 				seen[effect] = true
 				admitted = append(admitted, v)
 			}
-			s.forceSpec(base)
+			s.ForceSpec(base)
 		}
 		for path, covered := range isCovered {
 			if !covered && !strings.HasPrefix(path, "spec.podSelector") {
@@ -140,6 +110,7 @@ func admittedValues(t *testing.T, values []specValue) (admitted []specValue) {
 }
 
 func TestSpec_EveryValueIsRefusedHeldOrUsable(t *testing.T) {
+	effort.SkipIfShort(t)
 	all := valuesBelow("spec", specSchema())
 	settings := slices.DeleteFunc(slices.Clone(all), func(v specValue) bool { return !v.isIngressSetting() })
 	others := slices.DeleteFunc(all, specValue.isIngressSetting)
@@ -155,22 +126,22 @@ func TestSpec_EveryValueIsRefusedHeldOrUsable(t *testing.T) {
 			groups = append(groups, []specValue{v})
 		}
 	}
-	for i := 0; i < len(groups); i += effort.Choose(1, 100) {
-		t.Run(groups[i][0].path, func(t *testing.T) { expectHeldOrUsable(t, groups[i]) })
+	for _, group := range groups {
+		t.Run(group[0].path, func(t *testing.T) { expectHeldOrUsable(t, group) })
 	}
 }
 
 func expectHeldOrUsable(t *testing.T, values []specValue) {
-	runScenario(t, func(t *testing.T, base *scenario) {
-		s := &recoveryScenario{scenario: base, recovery: base.start(recoveryName, recoveryOnly)}
-		s.useTemplateFor(values[0])
-		s.restart()
-		valid := s.storedSpec()
+	RunScenario(t, func(t *testing.T, base *Scenario) {
+		s := &recoveryScenario{Scenario: base, recovery: base.Start(RecoveryName, recoveryOnly)}
+		useTemplateFor(s.Scenario, values[0])
+		s.Restart()
+		valid := s.StoredSpec()
 		for _, v := range values {
-			s.must(s.updateSpec(merged(valid, v.patch())))
-			pass(15 * time.Second)
-			t.Logf("%s: %.250q", v, s.condition(v1alpha1.ConditionValidated))
-			if report := s.report(); !report.Rendering.IsTrue() {
+			s.Must(updateSpec(s.Installation, merged(valid, v.patch())))
+			Pass(15 * time.Second)
+			t.Logf("%s: %.250q", v, s.Condition(v1alpha1.ConditionValidated))
+			if report := s.Report(); !report.Rendering.IsTrue() {
 				t.Errorf("%s blocks rendering: %+v", v, report.Rendering)
 			}
 		}
@@ -184,8 +155,8 @@ func TestSpec_NewPodStartsAtAllBounds(t *testing.T) {
 	for _, sides := range [][2]int{{0, 0}, {0, 1}, {1, 0}, {1, 1}} {
 		t.Run(fmt.Sprint(sides), func(t *testing.T) {
 			runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
-				bounds := jsonObject{"controller": atBound(fields["controller"], sides[0]), "dataplane": atBound(fields["dataplane"], sides[1])}
-				s.must(s.updateSpec(merged(s.storedSpec(), bounds)))
+				bounds := JSONObject{"controller": atBound(fields["controller"], sides[0]), "dataplane": atBound(fields["dataplane"], sides[1])}
+				s.Must(updateSpec(s.Installation, merged(s.StoredSpec(), bounds)))
 				s.expectRecoveryAfterRestarts()
 			})
 		})
@@ -195,21 +166,21 @@ func TestSpec_NewPodStartsAtAllBounds(t *testing.T) {
 func TestSpec_PodSelectorOnlyReturnsToItsDefault(t *testing.T) {
 	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
-		spec := merged(s.storedSpec(), jsonObject{"podSelector": jsonObject{"matchLabels": jsonObject{"app": "porxy"}}})
-		if err := s.updateSpec(spec); err == nil || !strings.Contains(err.Error(), "remove podSelector") {
+		spec := merged(s.StoredSpec(), JSONObject{"podSelector": JSONObject{"matchLabels": JSONObject{"app": "porxy"}}})
+		if err := updateSpec(s.Installation, spec); err == nil || !strings.Contains(err.Error(), "remove podSelector") {
 			t.Errorf("changing the selector returned %v, want a refusal with a remedy", err)
 		}
 		delete(spec, "podSelector")
-		s.must(s.updateSpec(spec))
+		s.Must(updateSpec(s.Installation, spec))
 		s.crashAll()
-		pod := s.addPod()
+		pod := s.AddPod()
 		label := []byte(`{"metadata": {"labels": {"app.kubernetes.io/name": "holdfast-proxy"}}}`)
 		for _, name := range []string{"p1", "p2"} {
-			_, err := s.core.CoreV1().Pods(namespace).Patch(t.Context(), name, types.MergePatchType, label, metav1.PatchOptions{})
-			s.must(err)
+			_, err := s.Core.CoreV1().Pods(Namespace).Patch(t.Context(), name, types.MergePatchType, label, metav1.PatchOptions{})
+			s.Must(err)
 		}
-		pass(time.Minute)
-		if len(pod.loaded()) != 1 {
+		Pass(time.Minute)
+		if len(pod.Loaded()) != 1 {
 			t.Error("a new pod with the default label did not start")
 		}
 	})
@@ -236,17 +207,17 @@ func TestSpec_RulesAcceptUnchangedValues(t *testing.T) {
 // Decoding drops the bad field, which leaves the spec that is already deployed. The template must still be reported as invalid.
 func TestSpec_StoredBadIngressSettingIsHeld(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(_ *testing.T, s *scenario) {
-		s.useIngressLibrary("{}", "[]")
-		s.restart()
-		valid := s.storedSpec()
+	RunScenario(t, func(_ *testing.T, s *Scenario) {
+		s.UseIngressLibrary("{}", "[]")
+		s.Restart()
+		valid := s.StoredSpec()
 		for _, field := range []string{"hts", "includeUnlistedHosts"} {
-			s.forceSpec(merged(valid, jsonObject{"ingress": jsonObject{"tls": jsonObject{field: "yes"}}}))
-			s.crashLeader()
-			s.startLeader()
-			s.expectNewPodStarts()
-			pass(15 * time.Second)
-			s.expectCondition(v1alpha1.ConditionValidated, "False TemplateInvalid", "spec.ingress.tls."+field)
+			s.ForceSpec(merged(valid, JSONObject{"ingress": JSONObject{"tls": JSONObject{field: "yes"}}}))
+			s.CrashLeader()
+			s.StartLeader()
+			s.ExpectNewPodStarts()
+			Pass(15 * time.Second)
+			s.ExpectCondition(v1alpha1.ConditionValidated, "False TemplateInvalid", "spec.ingress.tls."+field)
 		}
 	})
 }
@@ -263,26 +234,26 @@ func TestSpec_StoredBadValueIsHeld(t *testing.T) {
 	} {
 		t.Run(field, func(t *testing.T) {
 			runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
-				earlier := s.firstCheckpoint()
-				var patch jsonObject
-				s.must(yaml.Unmarshal([]byte(text), &patch))
-				s.forceSpec(merged(s.storedSpec(), patch))
+				earlier := s.FirstCheckpoint()
+				var patch JSONObject
+				s.Must(yaml.Unmarshal([]byte(text), &patch))
+				s.ForceSpec(merged(s.StoredSpec(), patch))
 				s.expectRecoveryAfterRestarts()
-				s.setSite("a/a", "two")
-				pass(20 * time.Second)
-				s.expectTags("two")
-				s.expectCondition(v1alpha1.ConditionValidated, "False TemplateInvalid", field)
+				s.SetSite("a/a", "two")
+				Pass(20 * time.Second)
+				s.ExpectTags("two")
+				s.ExpectCondition(v1alpha1.ConditionValidated, "False TemplateInvalid", field)
 
 				s.crashAll()
 				pin := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: %q}}}`, v1alpha1.AnnotationPin, earlier)
-				_, err := s.untypedTemplates().Patch(t.Context(), tplName, types.MergePatchType, pin, metav1.PatchOptions{})
-				s.must(err)
-				pass(time.Minute)
-				s.expectTags("one")
+				_, err := untypedTemplates(s.Installation).Patch(t.Context(), TemplateName, types.MergePatchType, pin, metav1.PatchOptions{})
+				s.Must(err)
+				Pass(time.Minute)
+				s.ExpectTags("one")
 
-				s.restart(func() { s.apply(); s.setPin("") })
-				s.expectTags("two")
-				s.expectCondition(v1alpha1.ConditionValidated, "True")
+				s.Restart(func() { s.Apply(); s.SetPin("") })
+				s.ExpectTags("two")
+				s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 			})
 		})
 	}

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"encoding/json"
@@ -15,11 +15,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/cli/manifests/templateschema"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 )
 
 // This file derives extreme and malformed values for every field of the spec from the CRD.
-
-type jsonObject = map[string]any
 
 // specValue is a value for one field.
 type specValue struct {
@@ -36,7 +35,7 @@ func (v specValue) String() string {
 }
 
 // patch returns the fields of the spec that set the value.
-func (v specValue) patch() jsonObject { return v.within.(jsonObject) }
+func (v specValue) patch() JSONObject { return v.within.(JSONObject) }
 
 func (v specValue) isIngressSetting() bool { return strings.HasPrefix(v.path, "spec.ingress") }
 
@@ -55,7 +54,7 @@ func valuesBelow(path string, s *structural.Structural) (all []specValue) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 		add(path+"."+name, new(s.Properties[name]), func(value any) any {
-			parent := sampleOf(path, s).(jsonObject)
+			parent := sampleOf(path, s).(JSONObject)
 			parent[name] = value
 			return parent
 		})
@@ -64,13 +63,13 @@ func valuesBelow(path string, s *structural.Structural) (all []specValue) {
 		add(path+"[0]", s.Items, func(value any) any { return []any{value} })
 	}
 	if s.AdditionalProperties != nil {
-		add(path+".key", s.AdditionalProperties.Structural, func(value any) any { return jsonObject{"key": value} })
+		add(path+".key", s.AdditionalProperties.Structural, func(value any) any { return JSONObject{"key": value} })
 	}
 	return all
 }
 
 // samples has a valid value for each field, by its name, whose schema does not suggest one.
-var samples = jsonObject{
+var samples = JSONObject{
 	"apiVersion": "v1", "resources": "configmaps", "url": "http://host/list", "path": "/", "protocol": "HTTP",
 	"addresses[0]": "::", "statusAddresses[0]": "::", "metricsAddresses[0]": "::", "trustedProxies[0]": "::/0",
 	"allowedNetworks[0]": "::/0", "deniedNetworks[0]": "::/0", "authURLs[0]": "http://auth.example/", "exemptPaths[0]": "/",
@@ -89,7 +88,7 @@ func sampleOf(path string, s *structural.Structural) any {
 	}
 	switch s.Type {
 	case "object":
-		required := jsonObject{}
+		required := JSONObject{}
 		for _, name := range limitsOf(s).Required {
 			required[name] = sampleOf(path+"."+name, new(s.Properties[name]))
 		}
@@ -107,7 +106,7 @@ func sampleOf(path string, s *structural.Structural) any {
 const unknownField = "misspelled"
 
 func extremesOf(path string, s *structural.Structural) []any {
-	values := []any{sampleOf(path, s), "", true, int64(-1), 0.5, []any{}, jsonObject{}}
+	values := []any{sampleOf(path, s), "", true, int64(-1), 0.5, []any{}, JSONObject{}}
 	limits := limitsOf(s)
 	for _, value := range limits.Enum {
 		values = append(values, value.Object)
@@ -128,10 +127,10 @@ func extremesOf(path string, s *structural.Structural) []any {
 		values = append(values, []any{nil}, slices.Repeat([]any{sampleOf(path+"[0]", s.Items)}, int(ptr.Deref(limits.MaxItems, 20))))
 	case s.AdditionalProperties != nil:
 		for _, key := range []string{"", "../a b\n", strings.Repeat("a", 300)} {
-			values = append(values, jsonObject{key: sampleOf(path+".key", s.AdditionalProperties.Structural)})
+			values = append(values, JSONObject{key: sampleOf(path+".key", s.AdditionalProperties.Structural)})
 		}
 	case len(s.Properties) > 0:
-		values = append(values, merged(sampleOf(path, s).(jsonObject), jsonObject{unknownField: true}))
+		values = append(values, merged(sampleOf(path, s).(JSONObject), JSONObject{unknownField: true}))
 	}
 	return values
 }
@@ -150,8 +149,8 @@ func durationBounds(s *structural.Structural) (bounds []time.Duration) {
 }
 
 // atBound returns an object in which every number and duration has its minimum (side 0) or its maximum (side 1).
-func atBound(s structural.Structural, side int) jsonObject {
-	object := jsonObject{}
+func atBound(s structural.Structural, side int) JSONObject {
+	object := JSONObject{}
 	for name, field := range s.Properties {
 		switch field.Type {
 		case "object":
@@ -167,11 +166,11 @@ func atBound(s structural.Structural, side int) jsonObject {
 }
 
 // merged returns a copy of base with the fields of patch, recursively.
-func merged(base, patch jsonObject) jsonObject {
+func merged(base, patch JSONObject) JSONObject {
 	result := runtime.DeepCopyJSON(base)
 	for name, value := range runtime.DeepCopyJSON(patch) {
-		before, wasObject := result[name].(jsonObject)
-		if after, isObject := value.(jsonObject); wasObject && isObject {
+		before, wasObject := result[name].(JSONObject)
+		if after, isObject := value.(JSONObject); wasObject && isObject {
 			value = merged(before, after)
 		}
 		result[name] = value

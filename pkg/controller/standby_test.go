@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"context"
@@ -11,6 +11,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/controller"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -26,7 +29,7 @@ func (r *standbyRecorder) Check(ctx context.Context, o *checkpoint.Output, p che
 	if p == check.Standby {
 		r.plans = append(r.plans, o.PlanID())
 	}
-	return acceptingChecker{}.Check(ctx, o, p)
+	return AcceptingChecker{}.Check(ctx, o, p)
 }
 
 func (r *standbyRecorder) checked() string {
@@ -36,29 +39,30 @@ func (r *standbyRecorder) checked() string {
 }
 
 func TestStandby_ChecksEachNewestCheckpointOnceAndWritesNothing(t *testing.T) {
-	install(t, func(t *testing.T, in *installation) {
+	effort.SkipIfShort(t)
+	Install(t, func(t *testing.T, in *Installation) {
 		checker := &standbyRecorder{} // the leader has it too, and must request no such check
-		in.checker = checker
-		in.addPod()
-		in.set(version(1))
-		in.start("leader")
-		pass(2 * throttle)
-		first := in.intent().PlanID
+		in.Checker = checker
+		in.AddPod()
+		in.Set(Version(1))
+		in.Start("leader")
+		Pass(2 * Throttle)
+		first := in.Intent().PlanID
 
 		var writes atomic.Int64
-		in.start("standby")
-		pass(firstStandbyCheck / 2)
-		in.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+		in.Start("standby")
+		Pass(controller.FirstStandbyCheck / 2)
+		in.Server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
 			if c.Client == "standby" && c.Writes() {
 				writes.Add(1)
 			}
 			return nil
 		}})
-		pass(3 * standbyCheckInterval)
-		in.set(version(2))
-		pass(3 * standbyCheckInterval)
+		Pass(3 * controller.StandbyCheckInterval)
+		in.Set(Version(2))
+		Pass(3 * controller.StandbyCheckInterval)
 
-		if diff := cmp.Diff(first+" "+in.intent().PlanID, checker.checked()); diff != "" {
+		if diff := cmp.Diff(first+" "+in.Intent().PlanID, checker.checked()); diff != "" {
 			t.Errorf("checked plans (-want +got):\n%s", diff)
 		}
 		if writes.Load() > 0 {

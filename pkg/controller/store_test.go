@@ -1,50 +1,48 @@
-package controller
+package controller_test
 
 import (
 	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 func TestStore_HangingSecretsDelayOnlyOneChange(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.startSites()
-		s.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.StartSites()
+		s.Server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
 			if c.Resource == "secrets" {
 				<-ctx.Done()
 			}
 			return ctx.Err()
 		}})
-		defer s.server.Hooks(fakeapi.Hooks{})
-		s.setEndpoint("10.0.2.1")
-		pass(2100 * time.Millisecond)
-		s.expectServed("10.0.2.1")
+		defer s.Server.Hooks(fakeapi.Hooks{})
+		s.SetEndpoint("10.0.2.1")
+		Pass(2100 * time.Millisecond)
+		s.ExpectServed("10.0.2.1")
 		for i := range 30 {
 			address := fmt.Sprint("10.0.1.", i)
-			s.setEndpoint(address)
-			pass(100 * time.Millisecond)
-			s.expectServed(address)
-			pass(7 * time.Second)
+			s.SetEndpoint(address)
+			Pass(100 * time.Millisecond)
+			s.ExpectServed(address)
+			Pass(7 * time.Second)
 		}
-		if s.intent().Inputs.Template == "" {
+		if s.Intent().Inputs.Template == "" {
 			t.Error("the reference to the template was dropped")
 		}
 	})
@@ -52,73 +50,65 @@ func TestStore_HangingSecretsDelayOnlyOneChange(t *testing.T) {
 
 // forgeInputs stores a template that prints "forged", and records that the real template failed its
 // canary. It signs with key, or keeps the old signature if key is nil.
-func (s *scenario) forgeInputs(key []byte) {
-	s.t.Helper()
-	intent := s.intent()
-	spec := s.spec.DeepCopy()
-	spec.HAProxyConfig.Template = configHead + "# forged\n" + siteTags + siteBackends
+func forgeInputs(s *Scenario, key []byte) {
+	s.T.Helper()
+	intent := s.Intent()
+	spec := s.Spec.DeepCopy()
+	spec.HAProxyConfig.Template = ConfigHead + "# forged\n" + SiteTags + SiteBackends
 	spec, _ = inputstore.RenderSpec(spec)
 	raw, err := json.Marshal(spec)
-	s.must(err)
-	_, newest := inputstore.RenderSpec(&s.spec)
+	s.Must(err)
+	_, newest := inputstore.RenderSpec(&s.Spec)
 	intent.Canary = &fencing.CanaryRecord{Template: newest, PlanID: intent.PlanID, Reason: fencing.CanaryLoadFailed}
-	intent.Inputs.Template = s.storeInput(raw)
+	intent.Inputs.Template = s.StoreInput(raw)
 	if key != nil {
 		signer := fencing.Signer{Key: key}
 		signer.Trust(intent)
 		signer.SignAgain(&intent)
 	}
-	s.update(convert.WithIntent(s.lease(retainedName), intent))
+	s.Update(convert.WithIntent(s.Lease(RetainedName), intent))
 }
-
-func (s *scenario) createSecret(secret *corev1.Secret) {
-	s.t.Helper()
-	_, err := s.core.CoreV1().Secrets(namespace).Create(s.t.Context(), secret, metav1.CreateOptions{})
-	s.must(err)
-}
-
-func (s *scenario) signingKey() []byte { return s.keySecret().Data["hmac.key"] }
 
 func TestSignature_ForgedInputsAreIgnored(t *testing.T) {
 	effort.SkipIfShort(t)
 	planted := bytes.Repeat([]byte("k"), 32)
-	plant := func(immutable bool) func(*scenario) {
-		return func(s *scenario) {
-			secret := s.keySecret()
-			s.deleteKey()
+	plant := func(immutable bool) func(*Scenario) {
+		return func(s *Scenario) {
+			secret := s.KeySecret()
+			deleteKey(s)
 			secret.ResourceVersion = ""
 			secret.Immutable = &immutable
 			secret.Data["hmac.key"] = planted
 			secret.Data["previous.key"] = planted
-			s.createSecret(secret)
-			s.forgeInputs(planted)
+			s.CreateSecret(secret)
+			forgeInputs(s, planted)
 		}
 	}
-	for name, forge := range map[string]func(*scenario){
-		"old signature": func(s *scenario) { s.forgeInputs(nil) },
-		"no signature": func(s *scenario) {
-			s.forgeInputs(nil)
-			intent := s.intent()
+	for name, forge := range map[string]func(*Scenario){
+		"old signature": func(s *Scenario) { forgeInputs(s, nil) },
+		"no signature": func(s *Scenario) {
+			forgeInputs(s, nil)
+			intent := s.Intent()
 			intent.HMAC = ""
-			s.update(convert.WithIntent(s.lease(retainedName), intent))
+			s.Update(convert.WithIntent(s.Lease(RetainedName), intent))
 		},
 		"planted key":           plant(false),
 		"planted immutable key": plant(true),
 	} {
 		for _, strict := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", strict=", strict), func(t *testing.T) {
-				runScenario(t, func(t *testing.T, s *scenario) {
-					s.spec.Recovery.Strict = strict
-					s.startSites()
-					s.restart(func() { forge(s) })
-					s.restart()
-					s.expectHistory("a1 b1")
-					s.expectCondition(v1alpha1.ConditionValidated, "True")
-					s.expectCondition(v1alpha1.ConditionInputsStored, "True")
-					if events := s.warnings(status.ReasonInputsNotStored); len(events) != 1 || !strings.Contains(events[0], "ignoring the stored versions") {
+				RunScenario(t, func(t *testing.T, s *Scenario) {
+					s.Spec.Recovery.Strict = strict
+					s.StartSites()
+					s.Restart(func() { forge(s) })
+					s.Restart()
+					s.ExpectHistory("a1 b1")
+					s.ExpectCondition(v1alpha1.ConditionValidated, "True")
+					s.ExpectCondition(v1alpha1.ConditionInputsStored, "True")
+					if events := s.Warnings(status.ReasonInputsNotStored); len(events) != 1 || !strings.Contains(events[0], "ignoring the stored versions") {
 						t.Errorf("events = %q, want one about the forgery", events)
 					}
-					if s.pod.serves("forged") || strings.Contains(fmt.Sprint(s.keySecret().Data), fmt.Sprint(planted)) {
+					if s.Pod.Serves("forged") || strings.Contains(fmt.Sprint(s.KeySecret().Data), fmt.Sprint(planted)) {
 						t.Error("the forged template or the planted key is in use")
 					}
 				})
@@ -130,24 +120,24 @@ func TestSignature_ForgedInputsAreIgnored(t *testing.T) {
 // This shows that only the signature stops the forgery of the other tests.
 func TestSignature_KeyHolderCanForgeInputs(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.startSites()
-		s.restart(func() { s.forgeInputs(s.signingKey()) })
-		s.expectServed("forged")
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.StartSites()
+		s.Restart(func() { forgeInputs(s, s.SigningKey()) })
+		s.ExpectServed("forged")
 	})
 }
 
 func TestSignature_BlockedLeadersSignNoForgery(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.startSites()
-		s.breakTemplate()
-		s.restart(func() { s.forgeInputs(nil) })
-		s.rotateKey()
-		pass(3 * time.Minute)
-		s.restart()
-		s.expectHistory("a1 b1")
-		s.expectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotStored, "ignoring the stored versions")
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.StartSites()
+		s.BreakTemplate()
+		s.Restart(func() { forgeInputs(s, nil) })
+		s.RotateKey()
+		Pass(3 * time.Minute)
+		s.Restart()
+		s.ExpectHistory("a1 b1")
+		s.ExpectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotStored, "ignoring the stored versions")
 	})
 }
 
@@ -155,75 +145,59 @@ func TestSignature_OnlyAuthenticCanaryExemptsPodFromAgreement(t *testing.T) {
 	effort.SkipIfShort(t)
 	for _, authentic := range []bool{true, false} {
 		runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
-			earlier := s.intent()
-			s.setSite("shop/shop", "new")
-			pass(2 * throttle)
-			s.leader.end()
+			earlier := s.Intent()
+			s.SetSite("shop/shop", "new")
+			Pass(2 * Throttle)
+			s.Leader.End()
 
 			// The pod runs a newer plan than the intent names.
-			intent := s.intent()
+			intent := s.Intent()
 			signer := fencing.Signer{Key: bytes.Repeat([]byte("k"), 32)}
 			if authentic {
-				signer.Key = s.signingKey()
+				signer.Key = s.SigningKey()
 			}
 			signer.Record(&intent, fencing.IntentUpdate{
-				PlanID: earlier.PlanID, Checksum: earlier.Checksum, Canary: &fencing.CanaryRecord{PlanID: intent.PlanID, PodUID: s.podUID("p1")},
+				PlanID: earlier.PlanID, Checksum: earlier.Checksum, Canary: &fencing.CanaryRecord{PlanID: intent.PlanID, PodUID: podUID(s.Scenario, "p1")},
 			})
-			s.update(convert.WithIntent(s.lease(retainedName), intent))
-			if loaded := s.recoverPod().loaded(); (len(loaded) > 0) != authentic {
-				t.Errorf("authentic = %t, but the new pod loaded %q; rehearsal: %+v", authentic, loaded, s.report().Rehearsal)
+			s.Update(convert.WithIntent(s.Lease(RetainedName), intent))
+			if loaded := s.recoverPod().Loaded(); (len(loaded) > 0) != authentic {
+				t.Errorf("authentic = %t, but the new pod loaded %q; rehearsal: %+v", authentic, loaded, s.Report().Rehearsal)
 			}
 		})
 	}
 }
 
-func (s *scenario) podUID(name string) string {
-	s.t.Helper()
-	pod, err := s.core.CoreV1().Pods(namespace).Get(s.t.Context(), name, metav1.GetOptions{})
-	s.must(err)
+func podUID(s *Scenario, name string) string {
+	s.T.Helper()
+	pod, err := s.Core.CoreV1().Pods(Namespace).Get(s.T.Context(), name, metav1.GetOptions{})
+	s.Must(err)
 	return string(pod.UID)
 }
 
-var rotateCommand = regexp.MustCompile(`kubectl annotate secret (\S+) -n edge (\S+)=(\S+)`)
-
-// rotateKey sends the request of the documented command.
-func (s *scenario) rotateKey() {
-	s.t.Helper()
-	page, err := os.ReadFile("../../docs/tasks/keys.md")
-	s.must(err)
-	args := rotateCommand.FindSubmatch(page)
-	if args == nil {
-		s.t.Fatal("the page has no command that rotates the key")
+func expectKeyReplaced(s *Scenario, old []byte) {
+	s.T.Helper()
+	secret := s.KeySecret()
+	if bytes.Equal(old, s.SigningKey()) || secret.Data["previous.key"] != nil || len(secret.Annotations) > 0 {
+		s.T.Errorf("the old key is still stored, or the annotation remains: %v", secret.Annotations)
 	}
-	patch := fmt.Appendf(nil, `{"metadata":{"annotations":{%q:%q}}}`, args[2], args[3])
-	_, err = s.core.CoreV1().Secrets(namespace).Patch(s.t.Context(), string(args[1]), types.MergePatchType, patch, metav1.PatchOptions{})
-	s.must(err)
-}
-
-func (s *scenario) expectKeyReplaced(old []byte) {
-	s.t.Helper()
-	secret := s.keySecret()
-	if bytes.Equal(old, s.signingKey()) || secret.Data["previous.key"] != nil || len(secret.Annotations) > 0 {
-		s.t.Errorf("the old key is still stored, or the annotation remains: %v", secret.Annotations)
-	}
-	if _, err := s.intent().Authenticate(fencing.Keys{Current: s.signingKey()}); err != nil {
-		s.t.Errorf("the new key does not authenticate the intent: %v", err)
+	if _, err := s.Intent().Authenticate(fencing.Keys{Current: s.SigningKey()}); err != nil {
+		s.T.Errorf("the new key does not authenticate the intent: %v", err)
 	}
 }
 
 func TestSigningKey_ReplacementKeepsProvenTemplate(t *testing.T) {
 	effort.SkipIfShort(t)
-	for name, replace := range map[string]func(*scenario){"rotated": (*scenario).rotateKey, "deleted": (*scenario).deleteKey} {
+	for name, replace := range map[string]func(*Scenario){"rotated": (*Scenario).RotateKey, "deleted": deleteKey} {
 		t.Run(name, func(t *testing.T) {
-			runScenario(t, func(t *testing.T, s *scenario) {
-				s.startSites()
-				s.breakTemplate()
-				old := s.signingKey()
+			RunScenario(t, func(t *testing.T, s *Scenario) {
+				s.StartSites()
+				s.BreakTemplate()
+				old := s.SigningKey()
 				replace(s)
-				pass(2 * time.Minute)
-				s.expectKeyReplaced(old)
-				s.restart(func() { s.setEndpoint("10.0.0.2") })
-				s.expectServed("10.0.0.2")
+				Pass(2 * time.Minute)
+				expectKeyReplaced(s, old)
+				s.Restart(func() { s.SetEndpoint("10.0.0.2") })
+				s.ExpectServed("10.0.0.2")
 			})
 		})
 	}
@@ -231,16 +205,16 @@ func TestSigningKey_ReplacementKeepsProvenTemplate(t *testing.T) {
 
 func TestSigningKey_ReplacementWhileBlockedKeepsFleetRecoverable(t *testing.T) {
 	effort.SkipIfShort(t)
-	for name, replace := range map[string]func(*scenario){"rotated": (*scenario).rotateKey, "deleted": (*scenario).deleteKey} {
+	for name, replace := range map[string]func(*Scenario){"rotated": (*Scenario).RotateKey, "deleted": deleteKey} {
 		t.Run(name, func(t *testing.T) {
 			runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
-				s.crashLeader()
+				s.CrashLeader()
 				s.expectRecovered(s.recoverPod())
-				old := s.signingKey()
-				replace(s.scenario)
-				pass(2 * time.Minute)
-				s.expectKeyReplaced(old)
-				s.leader.end()
+				old := s.SigningKey()
+				replace(s.Scenario)
+				Pass(2 * time.Minute)
+				expectKeyReplaced(s.Scenario, old)
+				s.Leader.End()
 				s.expectRecovered(s.recoverPod())
 			})
 		})
@@ -250,25 +224,25 @@ func TestSigningKey_ReplacementWhileBlockedKeepsFleetRecoverable(t *testing.T) {
 func TestSigningKey_RotationSurvivesLeaderChangeAtEveryStep(t *testing.T) {
 	effort.SkipIfShort(t)
 	for name, isLost := range map[string]func(fakeapi.Call) bool{
-		"both keys are stored": func(c fakeapi.Call) bool { return c.Name == retainedName && c.Verb == "update" },
+		"both keys are stored": func(c fakeapi.Call) bool { return c.Name == RetainedName && c.Verb == "update" },
 		"the intent is signed": func(fakeapi.Call) bool { return false },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runScenario(t, func(t *testing.T, s *scenario) {
-				s.startSites()
-				s.breakTemplate()
-				old := s.signingKey()
-				leader := s.leader.name
-				s.failRequests(context.DeadlineExceeded, func(c fakeapi.Call) bool { return c.Client == leader && isLost(c) })
-				s.rotateKey()
-				pass(time.Minute)
-				if !bytes.Equal(old, s.keySecret().Data["previous.key"]) {
+			RunScenario(t, func(t *testing.T, s *Scenario) {
+				s.StartSites()
+				s.BreakTemplate()
+				old := s.SigningKey()
+				leader := s.Leader.Name
+				s.FailRequests(context.DeadlineExceeded, func(c fakeapi.Call) bool { return c.Client == leader && isLost(c) })
+				s.RotateKey()
+				Pass(time.Minute)
+				if !bytes.Equal(old, s.KeySecret().Data["previous.key"]) {
 					t.Fatal("the rotation is not in progress")
 				}
-				s.restart(func() { s.setEndpoint("10.0.0.2") })
-				s.expectServed("10.0.0.2")
-				pass(time.Minute)
-				s.expectKeyReplaced(old)
+				s.Restart(func() { s.SetEndpoint("10.0.0.2") })
+				s.ExpectServed("10.0.0.2")
+				Pass(time.Minute)
+				expectKeyReplaced(s, old)
 			})
 		})
 	}
@@ -276,28 +250,28 @@ func TestSigningKey_RotationSurvivesLeaderChangeAtEveryStep(t *testing.T) {
 
 func TestSigningKey_RotationEndsForgeryWithStolenKey(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.startSites()
-		s.forgeInputs(s.signingKey())
-		s.rotateKey()
-		pass(2 * time.Minute)
-		s.restart()
-		s.expectHistory("a1 b1")
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.StartSites()
+		forgeInputs(s, s.SigningKey())
+		s.RotateKey()
+		Pass(2 * time.Minute)
+		s.Restart()
+		s.ExpectHistory("a1 b1")
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 	})
 }
 
 func TestSigningKey_InstalledSecretIsFilledAndOutlivesTemplate(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.createSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: inputstore.KeySecretName}})
-		installed := s.keySecret().UID
-		s.startSites()
-		key := s.signingKey()
-		s.restart(func() {
-			s.must(s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Delete(t.Context(), tplName, metav1.DeleteOptions{}))
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.CreateSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: inputstore.KeySecretName}})
+		installed := s.KeySecret().UID
+		s.StartSites()
+		key := s.SigningKey()
+		s.Restart(func() {
+			s.Must(s.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(Namespace).Delete(t.Context(), TemplateName, metav1.DeleteOptions{}))
 		})
-		if secret := s.keySecret(); secret.UID != installed || len(secret.OwnerReferences) > 0 || len(key) != 32 || !bytes.Equal(key, s.signingKey()) {
+		if secret := s.KeySecret(); secret.UID != installed || len(secret.OwnerReferences) > 0 || len(key) != 32 || !bytes.Equal(key, s.SigningKey()) {
 			t.Errorf("the Secret or its key was replaced: %+v", secret.ObjectMeta)
 		}
 	})
@@ -306,21 +280,21 @@ func TestSigningKey_InstalledSecretIsFilledAndOutlivesTemplate(t *testing.T) {
 func TestHTTPResource_ColdLeaderKeepsContentOfPreviousURL(t *testing.T) {
 	effort.SkipIfShort(t)
 	for _, critical := range []bool{false, true} {
-		runScenario(t, func(t *testing.T, s *scenario) {
-			s.useDocuments(critical, "a1", "b1")
-			s.restart()
-			s.web.serve("/a", "")
+		RunScenario(t, func(t *testing.T, s *Scenario) {
+			s.UseDocuments(critical, "a1", "b1")
+			s.Restart()
+			s.Web.Serve("/a", "")
 			for token := range 2 {
-				a := s.spec.HTTPResources["a"]
+				a := s.Spec.HTTPResources["a"]
 				a.URL = fmt.Sprint("http://host/a?token=", token)
-				s.spec.HTTPResources["a"] = a
-				s.restart()
-				s.expectHistory("a1 b1")
-				s.expectCondition(v1alpha1.ConditionValidated, "True")
-				s.expectEarlierRevisions("httpResource a (InputUnavailable)")
+				s.Spec.HTTPResources["a"] = a
+				s.Restart()
+				s.ExpectHistory("a1 b1")
+				s.ExpectCondition(v1alpha1.ConditionValidated, "True")
+				s.ExpectEarlierRevisions("httpResource a (InputUnavailable)")
 			}
-			s.publish("a", "a2")
-			s.expectHistory("a1 b1", "a2 b1")
+			s.Publish("a", "a2")
+			s.ExpectHistory("a1 b1", "a2 b1")
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -51,15 +52,15 @@ func liveHeapMiB() float64 {
 // deployed a new application, and the cost of the standby's first minute. It uses the real `haproxy -c`. The figures
 // include the fake API server and agent. Run it with -benchtime=1x.
 func BenchmarkTakeover(b *testing.B) {
-	s := newLargeScenario(b)
-	s.launch()
-	s.poll(func() bool {
-		return strings.HasPrefix(strings.Join(s.condition(v1alpha1.ConditionRetained), " "), "True")
+	s := NewLargeScenario(b)
+	s.Launch()
+	s.Poll(func() bool {
+		return strings.HasPrefix(strings.Join(s.Condition(v1alpha1.ConditionRetained), " "), "True")
 	})
 
 	checker := &skipCounter{Checker: check.New(requires.HAProxy(b), b.TempDir())}
-	s.checker = checker
-	defer s.start("standby").end()
+	s.Checker = checker
+	defer s.Start("standby").End()
 	time.Sleep(20 * time.Second) // the standby has loaded its inputs, and has checked nothing yet
 
 	heap := liveHeapMiB()
@@ -70,9 +71,9 @@ func BenchmarkTakeover(b *testing.B) {
 	b.ReportMetric(liveHeapMiB()-heap, "MiB/standby")
 
 	own, haproxy = cpuSeconds()
-	s.leader.end()
-	s.putYAML("Ingress", "team-7/new", `spec: {ingressClassName: holdfast, rules: [`+rule("new.example", "/", "app-70")+`]}`)
-	s.poll(func() bool { return len(s.pod.loaded()) > 1 })
+	s.Leader.End()
+	s.PutYAML("Ingress", "team-7/new", `spec: {ingressClassName: holdfast, rules: [`+Rule("new.example", "/", "app-70")+`]}`)
+	s.Poll(func() bool { return len(s.Pod.Loaded()) > 1 })
 	ownAfter, haproxyAfter = cpuSeconds()
 	b.ReportMetric(ownAfter-own, "cpu-s/takeover")
 	b.ReportMetric(haproxyAfter-haproxy, "haproxy-s/takeover")

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"testing"
@@ -9,13 +9,14 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 )
 
 // leaveAsEarlierRelease stores the intent as HAPTIC 0.6 did: on the leader election Lease and
 // without a holder. The retained-state Lease gets stale, or is deleted if stale is nil.
-func (in *installation) leaveAsEarlierRelease(intent fencing.Intent, stale *fencing.Intent) {
-	in.t.Helper()
-	lease := in.lease("web-leader")
+func leaveAsEarlierRelease(in *Installation, intent fencing.Intent, stale *fencing.Intent) {
+	in.T.Helper()
+	lease := in.Lease("web-leader")
 	l := convert.ElectionLease(lease)
 	intent.Epoch = l.Epoch + 1
 	intent.Claim = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -24,12 +25,12 @@ func (in *installation) leaveAsEarlierRelease(intent fencing.Intent, stale *fenc
 	// That release writes the epoch without the template's name.
 	older := convert.WithEpoch(convert.WithIntent(lease, intent), intent.Epoch, l.Template)
 	delete(older.Annotations, convert.AnnotationLeaderTemplate)
-	in.update(older)
+	in.Update(older)
 	if stale == nil {
-		in.must(in.core.CoordinationV1().Leases(namespace).Delete(in.t.Context(), retainedName, metav1.DeleteOptions{}))
+		in.Must(in.Core.CoordinationV1().Leases(Namespace).Delete(in.T.Context(), RetainedName, metav1.DeleteOptions{}))
 		return
 	}
-	in.update(convert.WithIntent(in.lease(retainedName), *stale))
+	in.Update(convert.WithIntent(in.Lease(RetainedName), *stale))
 }
 
 // ADR-0033, "Upgrade": the intent is left where 0.6 kept it.
@@ -44,31 +45,31 @@ func TestUpgradedLeaderKeepsTheDeploymentIntentOfAnEarlierRelease(t *testing.T) 
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			install(t, func(t *testing.T, in *installation) {
+			Install(t, func(t *testing.T, in *Installation) {
 				leader, old, earlier, intent := throttled(in)
-				leader.end()
-				in.must(leader.err)
+				leader.End()
+				in.Must(leader.Err)
 				var stale *fencing.Intent
 				if tc.rolledBack {
 					stale = &earlier
 				}
-				in.leaveAsEarlierRelease(intent, stale)
-				before := old.loaded()
-				in.set(broken())
-				fresh := in.addPod()
+				leaveAsEarlierRelease(in, intent, stale)
+				before := old.Loaded()
+				in.Set(Broken())
+				fresh := in.AddPod()
 
-				in.start("c2")
-				pass(30 * time.Second)
-				if diff := cmp.Diff([]string{"recovered " + intent.PlanID}, fresh.loaded()); diff != "" {
+				in.Start("c2")
+				Pass(30 * time.Second)
+				if diff := cmp.Diff([]string{"recovered " + intent.PlanID}, fresh.Loaded()); diff != "" {
 					t.Errorf("what the new pod loaded (-want +got):\n%s", diff)
 				}
-				if diff := cmp.Diff(before, old.loaded()); diff != "" {
+				if diff := cmp.Diff(before, old.Loaded()); diff != "" {
 					t.Errorf("what the configured pod loaded (-want +got):\n%s", diff)
 				}
-				if l := convert.ElectionLease(in.lease("web-leader")); l.LegacyIntent.Present {
+				if l := convert.ElectionLease(in.Lease("web-leader")); l.LegacyIntent.Present {
 					t.Errorf("the leader-election lease still holds the copy %s", l.LegacyIntent.Text)
 				}
-				if now := in.intent(); !now.Matches(intent.PlanID, intent.Checksum) || now.Holder == "" {
+				if now := in.Intent(); !now.Matches(intent.PlanID, intent.Checksum) || now.Holder == "" {
 					t.Errorf("the retained-state lease holds %+v, want plan %s and a holder", now, intent.PlanID)
 				}
 			})

@@ -1,4 +1,4 @@
-package controller
+package controller_test
 
 import (
 	"fmt"
@@ -8,36 +8,38 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestIntent_ListsWeakenings(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
+	effort.SkipIfShort(t)
+	RunScenario(t, func(t *testing.T, s *Scenario) {
 		annotate := func(annotations string) {
-			s.putYAML("Ingress", "shop/admin", `{metadata: {annotations: {`+annotations+`}, managedFields: [{manager: helm, time: "2026-01-01T00:00:00Z"}]},
+			s.PutYAML("Ingress", "shop/admin", `{metadata: {annotations: {`+annotations+`}, managedFields: [{manager: helm, time: "2026-01-01T00:00:00Z"}]},
 				spec: {ingressClassName: holdfast, rules: [{host: shop.example, http: {paths: [
 				{path: /admin, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`)
 		}
 		const allow = "nginx.ingress.kubernetes.io/allowlist-source-range: "
-		s.useIngressLibrary("{}", "[]")
+		s.UseIngressLibrary("{}", "[]")
 		annotate(allow + "10.0.0.0/16")
-		s.restart()
-		pass(time.Minute)
-		first := s.intent().Checksum
-		s.restart(func() { annotate(allow + "10.0.0.0/8") })
+		s.Restart()
+		Pass(time.Minute)
+		first := s.Intent().Checksum
+		s.Restart(func() { annotate(allow + "10.0.0.0/8") })
 		annotate("")
 		for i := range 55 {
-			pass(time.Second)
+			Pass(time.Second)
 			annotate(fmt.Sprintf("nginx.ingress.kubernetes.io/proxy-read-timeout: '%d'", i+1))
 		}
-		pass(time.Minute)
-		s.restart()
+		Pass(time.Minute)
+		s.Restart()
 
-		if names, known := s.intent().AccessChangedSince(first); !known || fmt.Sprint(names) != "[shop/admin]" {
+		if names, known := s.Intent().AccessChangedSince(first); !known || fmt.Sprint(names) != "[shop/admin]" {
 			t.Errorf("changed access = %q (known: %t), want shop/admin", names, known)
 		}
 		var got [][]fencing.WeakenedObject
-		for _, w := range s.intent().Weakenings {
+		for _, w := range s.Intent().Weakenings {
 			got = append(got, w.Objects)
 		}
 		want := [][]fencing.WeakenedObject{
@@ -52,23 +54,23 @@ func TestIntent_ListsWeakenings(t *testing.T) {
 
 func TestHistory_NamesRoutedServiceWithAnotherSelector(t *testing.T) {
 	effort.SkipIfShort(t)
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useIngressLibrary("{}", "[]")
-		s.restart()
-		first := s.intent()
+	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.UseIngressLibrary("{}", "[]")
+		s.Restart()
+		first := s.Intent()
 		edit := func(name, label, selector string) {
-			s.putYAML("Service", name, `{metadata: {labels: {a: `+label+`}}, spec: {selector: {app: `+selector+`}, ports: [{name: http, port: 80}]}}`)
-			pass(time.Second)
+			s.PutYAML("Service", name, `{metadata: {labels: {a: `+label+`}}, spec: {selector: {app: `+selector+`}, ports: [{name: http, port: 80}]}}`)
+			Pass(time.Second)
 		}
 		edit("shop/web", "a", "blog")
 		edit("shop/web", "a", "shop")
 		edit("shop/web", "b", "shop")
 		edit("shop/unrouted", "a", "shop")
-		pass(time.Minute)
-		s.restart()
-		s.restart(func() { edit("shop/web", "b", "wiki") })
+		Pass(time.Minute)
+		s.Restart()
+		s.Restart(func() { edit("shop/web", "b", "wiki") })
 
-		got := s.intent()
+		got := s.Intent()
 		if added := len(got.History) - len(first.History); added != 3 || got.Checksum != first.Checksum {
 			t.Fatalf("got %d new entries and output %s, want 3 and %s", added, got.Checksum, first.Checksum)
 		}

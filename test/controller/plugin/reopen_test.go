@@ -1,4 +1,4 @@
-package controller
+package plugin
 
 import (
 	"crypto/x509"
@@ -15,20 +15,21 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
-func (s *tenants) putOpaqueSecret(key, field, content string) {
-	s.putYAML("Secret", key, fmt.Sprintf("data: {%s: %s}", field, base64.StdEncoding.EncodeToString([]byte(content))))
+func putOpaqueSecret(s *Tenants, key, field, content string) {
+	s.PutYAML("Secret", key, fmt.Sprintf("data: {%s: %s}", field, base64.StdEncoding.EncodeToString([]byte(content))))
 }
 
-func (s *tenants) putWikiIngress(annotations ...string) {
+func putWikiIngress(s *Tenants, annotations ...string) {
 	for i := range annotations {
 		annotations[i] = "nginx.ingress.kubernetes.io/" + annotations[i]
 	}
 
-	spec := "ingressClassName: holdfast, tls: [{hosts: [wiki.example], secretName: tls}], rules: [" + rule("wiki.example", "/", "web") + "]"
-	s.putYAML("Ingress", "wiki/web", manifestOf("Ingress", "wiki/web", strings.Join(annotations, ", "), spec))
+	spec := "ingressClassName: holdfast, tls: [{hosts: [wiki.example], secretName: tls}], rules: [" + Rule("wiki.example", "/", "web") + "]"
+	s.PutYAML("Ingress", "wiki/web", ManifestOf("Ingress", "wiki/web", strings.Join(annotations, ", "), spec))
 }
 
 // forbiddingGrants denies the requests for ReferenceGrants.
@@ -45,30 +46,30 @@ func (f forbiddingGrants) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestRollback_UndoesRevocationOnlyWithReopen(t *testing.T) {
-	type step = func(*tenants)
-	nothing := func(*tenants) {}
-	open := func(s *tenants) { s.putWikiIngress() }
-	remove := func(kind, key string) step { return func(s *tenants) { s.remove(kind, key) } }
+	type step = func(*Tenants)
+	nothing := func(*Tenants) {}
+	open := func(s *Tenants) { putWikiIngress(s) }
+	remove := func(kind, key string) step { return func(s *Tenants) { s.Remove(kind, key) } }
 	password := func(secret, user string) step {
-		return func(s *tenants) {
-			s.putOpaqueSecret("wiki/"+secret, "auth", user+":{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n")
-			s.putWikiIngress("auth-type: basic", "auth-secret: "+secret)
+		return func(s *Tenants) {
+			putOpaqueSecret(s, "wiki/"+secret, "auth", user+":{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n")
+			putWikiIngress(s, "auth-type: basic", "auth-secret: "+secret)
 		}
 	}
-	newCA := func(s *tenants) string { return string(certificates.NewAuthority(s.t, "ca").PEM) }
-	clientCA := func(s *tenants) {
-		s.putOpaqueSecret("wiki/ca", "ca.crt", newCA(s))
-		s.putWikiIngress("auth-tls-secret: wiki/ca")
+	newCA := func(s *Tenants) string { return string(certificates.NewAuthority(s.T, "ca").PEM) }
+	clientCA := func(s *Tenants) {
+		putOpaqueSecret(s, "wiki/ca", "ca.crt", newCA(s))
+		putWikiIngress(s, "auth-tls-secret: wiki/ca")
 	}
-	backendCA := func(s *tenants) {
-		s.put("ConfigMap", "shop/ca", map[string]any{"data": map[string]any{"ca.crt": newCA(s)}})
-		s.putYAML("BackendTLSPolicy", "shop/web", `spec: {targetRefs: [{group: '', kind: Service, name: web}],
+	backendCA := func(s *Tenants) {
+		s.Put("ConfigMap", "shop/ca", map[string]any{"data": map[string]any{"ca.crt": newCA(s)}})
+		s.PutYAML("BackendTLSPolicy", "shop/web", `spec: {targetRefs: [{group: '', kind: Service, name: web}],
 			validation: {hostname: web.example, caCertificateRefs: [{group: '', kind: ConfigMap, name: ca}]}}`)
 	}
-	foreignCertificate := func(s *tenants) {
-		s.issue("shop/tls", nil)
-		s.putYAML("ReferenceGrant", "shop/edge", "spec: {from: [{group: gateway.networking.k8s.io, kind: Gateway, namespace: edge}], to: [{group: '', kind: Secret}]}")
-		s.setListeners(tenantListener,
+	foreignCertificate := func(s *Tenants) {
+		s.Issue("shop/tls", nil)
+		s.PutYAML("ReferenceGrant", "shop/edge", "spec: {from: [{group: gateway.networking.k8s.io, kind: Gateway, namespace: edge}], to: [{group: '', kind: Secret}]}")
+		s.SetListeners(TenantListener,
 			"{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{namespace: shop, name: tls}]}, allowedRoutes: {namespaces: {from: All}}}")
 	}
 	revokeGrant := remove("ReferenceGrant", "api/shop")
@@ -90,10 +91,10 @@ func TestRollback_UndoesRevocationOnlyWithReopen(t *testing.T) {
 		"deleted password file":   {prepare: password("users", "ann"), change: remove("Secret", "wiki/users"), refusal: passwords},
 		"changed client CA":       {prepare: clientCA, change: clientCA, refusal: clientCAs},
 		"deleted client CA":       {prepare: clientCA, change: remove("Secret", "wiki/ca"), refusal: clientCAs},
-		"grant of a Service":      {prepare: (*tenants).routeShopToAPI, change: revokeGrant, refusal: "HTTPRoute shop/web uses Service api/web without"},
+		"grant of a Service":      {prepare: (*Tenants).RouteShopToAPI, change: revokeGrant, refusal: "HTTPRoute shop/web uses Service api/web without"},
 		"grant of a certificate":  {prepare: foreignCertificate, change: remove("ReferenceGrant", "shop/edge"), refusal: "Gateway edge/public uses Secret shop/tls without"},
-		"unreadable grants":       {prepare: (*tenants).routeShopToAPI, change: revokeGrant, hidesGrants: true, warning: "whether the ReferenceGrants"},
-		"deleted granted route":   {prepare: (*tenants).routeShopToAPI, change: remove("HTTPRoute", "shop/web"), warning: "!without their"},
+		"unreadable grants":       {prepare: (*Tenants).RouteShopToAPI, change: revokeGrant, hidesGrants: true, warning: "whether the ReferenceGrants"},
+		"deleted granted route":   {prepare: (*Tenants).RouteShopToAPI, change: remove("HTTPRoute", "shop/web"), warning: "!without their"},
 		"deleted route":           {prepare: nothing, change: remove("HTTPRoute", "shop/web"), warning: "HTTPRoute shop/web"},
 		"deleted with a password": {prepare: password("users", "ann"), change: remove("Ingress", "wiki/web"), warning: warning},
 		"deleted with a CA":       {prepare: clientCA, change: remove("Ingress", "wiki/web"), warning: warning},
@@ -101,32 +102,32 @@ func TestRollback_UndoesRevocationOnlyWithReopen(t *testing.T) {
 		"backend CA":              {prepare: backendCA, change: backendCA, warning: warning},
 	}) {
 		t.Run(name, func(t *testing.T) {
-			runGateways(t, func(t *testing.T, s *tenants) {
-				s.addApplication("wiki")
-				s.issue("wiki/tls", nil)
+			RunGateways(t, func(t *testing.T, s *Tenants) {
+				s.AddApplication("wiki")
+				s.Issue("wiki/tls", nil)
 				tc.prepare(s)
-				s.restart()
-				pass(time.Minute)
-				earlier := s.firstCheckpoint()
+				s.Restart()
+				Pass(time.Minute)
+				earlier := s.FirstCheckpoint()
 				tc.change(s)
-				pass(time.Minute)
+				Pass(time.Minute)
 
-				config := s.server.Config("plugin")
-				config.Transport = acceptingDryRuns{config.Transport}
+				config := s.Server.Config("plugin")
+				config.Transport = AcceptingDryRuns{Next: config.Transport}
 				if tc.hidesGrants {
 					config.Transport = forbiddingGrants{config.Transport}
 				}
-				cluster, err := source.NewCluster(config, namespace)
-				s.must(err)
+				cluster, err := source.NewCluster(config, Namespace)
+				s.Must(err)
 
 				var text strings.Builder
 				command := &pin.Command{Cluster: cluster, Reason: "it's down", Out: &text}
-				isPinned := func() bool { return s.template().Annotations[v1alpha1.AnnotationPin] == earlier }
+				isPinned := func() bool { return s.Template().Annotations[v1alpha1.AnnotationPin] == earlier }
 				err = command.Rollback(t.Context(), earlier)
 				if tc.refusal == "" {
-					expectPreview(t, text.String(), tc.warning)
+					ExpectPreview(t, text.String(), tc.warning)
 				} else {
-					expectPreview(t, fmt.Sprint(err), tc.refusal, earlier+" --template "+tplName+` --yes --reopen --reason 'it'\''s down' --timeout 0s`)
+					ExpectPreview(t, fmt.Sprint(err), tc.refusal, earlier+" --template "+TemplateName+` --yes --reopen --reason 'it'\''s down' --timeout 0s`)
 					if isPinned() {
 						t.Fatal("the fleet was rolled back without --reopen")
 					}
@@ -152,26 +153,26 @@ func TestRollback_UndoesRevocationOnlyWithReopen(t *testing.T) {
 
 func TestRollback_NamesNoCertificateForPassedThroughHost(t *testing.T) {
 	for _, listenerHost := range []string{"", "hostname: '*.apps.example', "} {
-		runPassthrough(t, func(t *testing.T, s *tenants) {
+		RunPassthrough(t, func(t *testing.T, s *Tenants) {
 			issue := func() {
-				s.issue("edge/tls", func(c *x509.Certificate) { c.DNSNames = []string{"*.apps.example"} })
+				s.Issue("edge/tls", func(c *x509.Certificate) { c.DNSNames = []string{"*.apps.example"} })
 			}
 			issue()
-			s.setListeners(
+			s.SetListeners(
 				"{name: https, protocol: HTTPS, port: 443, "+listenerHost+"tls: {certificateRefs: [{name: tls}]}, allowedRoutes: {namespaces: {from: All}}}",
-				strings.Replace(tlsListener, "port:", "hostname: db.apps.example, port:", 1))
-			s.putYAML("HTTPRoute", "shop/web", "spec: {"+tlsRouteSpec("shop.apps.example")+"}")
-			s.putTLSRoute("db.apps.example")
-			s.restart()
-			pass(time.Minute)
-			earlier := s.firstCheckpoint()
-			s.remove("TLSRoute", "db/web")
+				strings.Replace(TLSListener, "port:", "hostname: db.apps.example, port:", 1))
+			s.PutYAML("HTTPRoute", "shop/web", "spec: {"+TLSRouteSpec("shop.apps.example")+"}")
+			s.PutTLSRoute("db.apps.example")
+			s.Restart()
+			Pass(time.Minute)
+			earlier := s.FirstCheckpoint()
+			s.Remove("TLSRoute", "db/web")
 			issue()
-			pass(time.Minute)
+			Pass(time.Minute)
 
 			var text strings.Builder
-			s.must((&pin.Command{Cluster: s.gatewayCluster(), DryRun: true, Out: &text}).Rollback(t.Context(), earlier))
-			expectPreview(t, text.String(), "TLSRoute db/web:\n  * added ", "HTTPRoute shop/web:\n  * Secret edge/tls: changed", "!, TLSRoute db/web", "!certificate: ", "!certificate for db", "!spec.tls")
+			s.Must((&pin.Command{Cluster: s.GatewayCluster(), DryRun: true, Out: &text}).Rollback(t.Context(), earlier))
+			ExpectPreview(t, text.String(), "TLSRoute db/web:\n  * added ", "HTTPRoute shop/web:\n  * Secret edge/tls: changed", "!, TLSRoute db/web", "!certificate: ", "!certificate for db", "!spec.tls")
 		})
 	}
 }

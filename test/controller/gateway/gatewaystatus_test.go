@@ -1,4 +1,4 @@
-package controller
+package gateway
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -32,7 +33,7 @@ const (
 
 // statusScenario serves the HTTPRoute shop/a on the Gateway shop/main, and records the writes of statuses.
 type statusScenario struct {
-	*scenario
+	*Scenario
 	// conflicts is the number of failed writes that expectWrites expects.
 	conflicts int
 
@@ -42,16 +43,16 @@ type statusScenario struct {
 
 func runStatusScenario(t *testing.T, test func(t *testing.T, s *statusScenario)) {
 	t.Helper()
-	runScenario(t, func(t *testing.T, base *scenario) {
-		s := &statusScenario{scenario: base}
-		s.objects = nil
-		s.must(s.server.InstallGatewayAPI())
-		s.server.Observe(s.recordWrite)
-		s.useIngressLibrary(`{gatewayAPI: {gateways: [shop/main]}, publish: {addresses: [192.0.2.1]}, limits: {namespaces: {'*': {routes: 30}}}}`, "[]")
+	RunScenario(t, func(t *testing.T, base *Scenario) {
+		s := &statusScenario{Scenario: base}
+		s.Objects = nil
+		s.Must(s.Server.InstallGatewayAPI())
+		s.Server.Observe(s.recordWrite)
+		s.UseIngressLibrary(`{gatewayAPI: {gateways: [shop/main]}, publish: {addresses: [192.0.2.1]}, limits: {namespaces: {'*': {routes: 30}}}}`, "[]")
 		s.editSpec("GatewayClass", "/holdfast", "controllerName: "+ownController)
 		s.editGateway("holdfast")
 		s.editRoute("a", "main", "a.example", "web")
-		s.restart()
+		s.Restart()
 		s.expectWrites("a "+servedRoute, "holdfast Accepted@1 features", "main "+servedGateway)
 		test(t, s)
 	})
@@ -78,11 +79,11 @@ func (s *statusScenario) summarize(status map[string]any) (words []string) {
 			words = append(words, word)
 		}
 	}
-	for _, parent := range decode[gatewayv1.RouteStatus](s.t, status).Parents {
+	for _, parent := range Decode[gatewayv1.RouteStatus](s.T, status).Parents {
 		words = append(words, string(parent.ParentRef.Name)+":")
 		add(parent.Conditions)
 	}
-	gateway := decode[gatewayv1.GatewayStatus](s.t, status)
+	gateway := Decode[gatewayv1.GatewayStatus](s.T, status)
 	add(gateway.Conditions)
 	for _, address := range gateway.Addresses {
 		words = append(words, address.Value)
@@ -95,38 +96,38 @@ func (s *statusScenario) summarize(status map[string]any) (words []string) {
 
 // expectWrites waits for ten seconds, and checks the sorted writes since its last call.
 func (s *statusScenario) expectWrites(want ...string) {
-	s.t.Helper()
-	pass(10 * time.Second)
-	sent := slices.DeleteFunc(s.server.Requests(), func(r fakeapi.Request) bool {
+	s.T.Helper()
+	Pass(10 * time.Second)
+	sent := slices.DeleteFunc(s.Server.Requests(), func(r fakeapi.Request) bool {
 		return r.Group != gatewayv1.GroupName || r.Client == fakeapi.Admin || !r.Writes()
 	})
-	s.server.ResetRequests()
+	s.Server.ResetRequests()
 	if len(sent) != len(want)+s.conflicts {
-		s.t.Errorf("%d writes were sent, want %d", len(sent), len(want)+s.conflicts)
+		s.T.Errorf("%d writes were sent, want %d", len(sent), len(want)+s.conflicts)
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slices.Sort(s.writes)
 	if diff := cmp.Diff(want, s.writes); diff != "" {
-		s.t.Errorf("status writes (-want +got):\n%s", diff)
+		s.T.Errorf("status writes (-want +got):\n%s", diff)
 	}
 	s.writes = nil
 }
 
 func (s *statusScenario) storedRoute(name string) *unstructured.Unstructured {
-	o, err := s.clientFor("HTTPRoute", "shop").Get(s.t.Context(), name, metav1.GetOptions{})
-	s.must(err)
+	o, err := s.ClientFor("HTTPRoute", "shop").Get(s.T.Context(), name, metav1.GetOptions{})
+	s.Must(err)
 	return o
 }
 
-func (s *statusScenario) editSpec(kind, key, spec string) { s.putYAML(kind, key, "spec: {"+spec+"}") }
+func (s *statusScenario) editSpec(kind, key, spec string) { s.PutYAML(kind, key, "spec: {"+spec+"}") }
 
 func (s *statusScenario) editStatus(kind, name, status string) {
 	patch, err := yaml.YAMLToJSON([]byte("status: {" + status + "}"))
-	s.must(err)
-	_, err = s.clientFor(kind, "shop").Patch(s.t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
-	s.must(err)
+	s.Must(err)
+	_, err = s.ClientFor(kind, "shop").Patch(s.T.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
+	s.Must(err)
 }
 
 func (s *statusScenario) editGateway(class string) {
@@ -139,21 +140,21 @@ func (s *statusScenario) editRoute(name, parent, hosts, service string) {
 
 // applyDespiteGate deploys an edit of the template that removes routes.
 func (s *statusScenario) applyDespiteGate() {
-	s.apply()
-	pass(10 * time.Second)
-	s.overrideRefusal()
+	s.Apply()
+	Pass(10 * time.Second)
+	s.OverrideRefusal()
 }
 
 func (s *statusScenario) expectRouteEvent(name, reason string) {
-	s.t.Helper()
+	s.T.Helper()
 	uid := s.storedRoute(name).GetUID()
-	for _, stored := range s.server.Objects("events") {
-		e := decode[corev1.Event](s.t, stored)
+	for _, stored := range s.Server.Objects("events") {
+		e := Decode[corev1.Event](s.T, stored)
 		if o := e.InvolvedObject; e.Reason == reason && o.UID == uid && o.Kind == "HTTPRoute" && o.APIVersion == gatewayv1.GroupVersion.String() {
 			return
 		}
 	}
-	s.t.Errorf("the route %s has no event %s", name, reason)
+	s.T.Errorf("the route %s has no event %s", name, reason)
 }
 
 func TestGatewayStatus_WritesOnlyChanges(t *testing.T) {
@@ -161,8 +162,8 @@ func TestGatewayStatus_WritesOnlyChanges(t *testing.T) {
 		s.editSpec("GRPCRoute", "shop/b", "parentRefs: [{name: main}], hostnames: [b.example], rules: [{backendRefs: [{name: web, port: 80}]}]")
 		s.expectWrites("b "+servedRoute, "main "+servedGateway)
 
-		pass(time.Minute)
-		s.restart()
+		Pass(time.Minute)
+		s.Restart()
 		s.expectWrites()
 
 		s.editGateway("holdfast, infrastructure: {}") // the output stays the same
@@ -173,16 +174,16 @@ func TestGatewayStatus_WritesOnlyChanges(t *testing.T) {
 func TestGatewayStatus_WaitsForAllProxies(t *testing.T) {
 	effort.SkipIfShort(t)
 	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
-		s.addPod()
+		s.AddPod()
 		s.expectWrites()
-		s.pod.setDelay(15 * time.Second)
+		s.Pod.SetDelay(15 * time.Second)
 		s.editRoute("b", "main", "b.example", "web")
 		s.expectWrites()
 
 		// A newer output does not postpone the status of b. The route a is not written for an outdated generation.
 		s.editRoute("a", "main", "new.example", "web")
 		s.expectWrites("b "+servedRoute, "main "+servedGateway)
-		pass(10 * time.Second)
+		Pass(10 * time.Second)
 		s.expectWrites("a main: Accepted@2 ResolvedRefs@2 Programmed@2")
 	})
 }
@@ -200,7 +201,7 @@ func TestGatewayStatus_HeldChanges(t *testing.T) {
 		s.expectWrites("b main: Accepted@1=ChangeHeld Programmed@1=ChangeHeld")
 		s.expectRouteEvent("b", "ChangeHeld")
 
-		s.restart()
+		s.Restart()
 		s.expectWrites()
 
 		s.editRoute("a", "main", "a.example", "web")
@@ -214,11 +215,11 @@ func TestGatewayStatus_HostOfAnIngress(t *testing.T) {
 		s.editRoute("b", "main", "shop.example", "web")
 		s.expectWrites("b main: Accepted@1 ResolvedRefs@1 Programmed@1=HostTaken", "main "+servedGateway)
 		s.expectRouteEvent("b", "HostTaken")
-		if got := testutil.ToFloat64(s.leader.metrics.Problems.WithLabelValues("HostTaken")); got != 1 {
+		if got := testutil.ToFloat64(s.Leader.Metrics.Problems.WithLabelValues("HostTaken")); got != 1 {
 			t.Errorf("the metric counts %v problems, want 1", got)
 		}
 
-		s.remove("Ingress", "shop/web")
+		s.Remove("Ingress", "shop/web")
 		s.expectWrites("b " + servedRoute)
 		s.expectRouteEvent("b", "HostServed")
 	})
@@ -233,7 +234,7 @@ func TestGatewayStatus_PreservesForeignEntries(t *testing.T) {
 			`{parentRef: {name: main}, controllerName: example.org/other, future: field, conditions: [{type: Accepted, `+rest+`]},`+
 			`{parentRef: {name: main}, controllerName: `+ownController+`, conditions: [{type: Policy, `+rest+`, {type: Accepted, `+rest+`]},`+
 			`{parentRef: {name: other-fleet}, controllerName: `+ownController+`, conditions: [{type: Accepted, `+rest+`]}]`)
-		pass(3 * time.Minute)
+		Pass(3 * time.Minute)
 		s.expectWrites("a main: Accepted@0 main: Policy@0 Accepted@1 ResolvedRefs@1 Programmed@1 other-fleet: Accepted@0")
 
 		text, _ := json.Marshal(s.storedRoute("a"))
@@ -247,7 +248,7 @@ func TestGatewayStatus_KeepsConcurrentWrite(t *testing.T) {
 	effort.SkipIfShort(t)
 	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
 		var once sync.Once
-		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+		s.Server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
 			if c.Resource == "httproutes" && c.Writes() {
 				once.Do(func() { s.editStatus("HTTPRoute", "b", "parents: [{parentRef: {name: foreign}}]") })
 			}
@@ -263,40 +264,40 @@ func TestGatewayStatus_KeepsConcurrentWrite(t *testing.T) {
 func TestGatewayStatus_SurvivesOutages(t *testing.T) {
 	effort.SkipIfShort(t)
 	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
-		earlier := s.firstCheckpoint()
+		earlier := s.FirstCheckpoint()
 		s.editRoute("b", "main", "b.example", "missing")
 		s.expectWrites("b main: Accepted@1 ResolvedRefs@1=BackendNotFound Programmed@1=ServiceNotFound", "main "+servedGateway)
-		s.crashLeader()
-		s.restart()
+		s.CrashLeader()
+		s.Restart()
 		s.expectWrites()
 
-		s.setPin(earlier)
+		s.SetPin(earlier)
 		s.expectWrites()
 		s.editRoute("b", "main", "b.example", "web")
-		pass(time.Minute)
+		Pass(time.Minute)
 		s.expectWrites()
-		s.setPin("")
-		pass(time.Minute)
+		s.SetPin("")
+		Pass(time.Minute)
 		s.expectWrites("b main: Accepted@2 ResolvedRefs@2 Programmed@2")
 
-		s.spec.Ingress.Publish.Addresses = nil
-		s.apply()
-		pass(time.Minute)
+		s.Spec.Ingress.Publish.Addresses = nil
+		s.Apply()
+		Pass(time.Minute)
 		s.expectWrites("main Accepted@1 Programmed@1=AddressNotAssigned 192.0.2.1")
 
 		// In strict mode, an invalid template blocks the leader, and its successor only recovers.
-		s.spec.Recovery.Strict = true
-		s.restart()
-		s.spec.Ingress.RequestRules = "timeout sever 5s"
-		s.apply()
+		s.Spec.Recovery.Strict = true
+		s.Restart()
+		s.Spec.Ingress.RequestRules = "timeout sever 5s"
+		s.Apply()
 		s.expectWrites()
-		if testutil.ToFloat64(s.leader.metrics.Blocked) != 1 {
+		if testutil.ToFloat64(s.Leader.Metrics.Blocked) != 1 {
 			t.Fatal("the leader is not blocked")
 		}
 		s.editSpec("GatewayClass", "/holdfast", "description: new, controllerName: "+ownController)
 		s.editRoute("a", "foreign", "a.example", "web")
-		pass(time.Minute)
-		s.restart()
+		Pass(time.Minute)
+		s.Restart()
 		s.expectWrites()
 	})
 }
@@ -304,26 +305,26 @@ func TestGatewayStatus_SurvivesOutages(t *testing.T) {
 func TestGatewayStatus_ReleasesObjects(t *testing.T) {
 	effort.SkipIfShort(t)
 	leave := func(s *statusScenario) { s.editRoute("a", "foreign", "a.example", "web") }
-	remove := func(s *statusScenario) { s.remove("Gateway", "shop/main") }
+	remove := func(s *statusScenario) { s.Remove("Gateway", "shop/main") }
 	for name, tc := range map[string]struct {
 		change func(*statusScenario)
 		want   []string
 	}{
 		"the route leaves":                        {leave, []string{"a", "main " + servedGateway}},
-		"the route leaves without a leader":       {func(s *statusScenario) { s.restart(func() { leave(s) }) }, []string{"a", "main " + servedGateway}},
+		"the route leaves without a leader":       {func(s *statusScenario) { s.Restart(func() { leave(s) }) }, []string{"a", "main " + servedGateway}},
 		"the Gateway is deleted":                  {remove, []string{"a"}},
-		"the Gateway is deleted without a leader": {func(s *statusScenario) { s.restart(func() { remove(s) }) }, []string{"a"}},
+		"the Gateway is deleted without a leader": {func(s *statusScenario) { s.Restart(func() { remove(s) }) }, []string{"a"}},
 		"the Gateway leaves":                      {func(s *statusScenario) { s.editGateway("other") }, []string{"a", "main Accepted@0=Pending Programmed@0=Pending"}},
 		"an edit of gateways drops the Gateway": {func(s *statusScenario) {
-			s.spec.Ingress.GatewayAPI.Gateways = []string{"shop/other"}
+			s.Spec.Ingress.GatewayAPI.Gateways = []string{"shop/other"}
 			s.applyDespiteGate()
 		}, []string{"a", "main Accepted@0=Pending Programmed@0=Pending"}},
 		"an edit of class drops the Gateway": {func(s *statusScenario) {
-			s.spec.Ingress.GatewayAPI.Class = "other"
+			s.Spec.Ingress.GatewayAPI.Class = "other"
 			s.applyDespiteGate()
 		}, []string{"a", "main Accepted@0=Pending Programmed@0=Pending"}},
 		"another controller is faster": {func(s *statusScenario) {
-			s.pod.setDelay(time.Second)
+			s.Pod.SetDelay(time.Second)
 			s.editGateway("other")
 			s.editStatus("Gateway", "main", "conditions: [{type: Accepted, observedGeneration: 2}]")
 		}, []string{"a"}},
@@ -332,7 +333,7 @@ func TestGatewayStatus_ReleasesObjects(t *testing.T) {
 			runStatusScenario(t, func(t *testing.T, s *statusScenario) {
 				tc.change(s)
 				s.expectWrites(tc.want...)
-				pass(time.Minute)
+				Pass(time.Minute)
 				s.expectWrites()
 			})
 		})
@@ -347,7 +348,7 @@ func TestGatewayStatus_Classes(t *testing.T) {
 		s.editSpec("GatewayClass", "/holdfast", "parametersRef: {kind: ConfigMap, name: x}, controllerName: "+ownController)
 		s.expectWrites("holdfast Accepted@2=InvalidParameters", "second Accepted@1=Unsupported")
 
-		s.remove("GatewayClass", "/holdfast")
+		s.Remove("GatewayClass", "/holdfast")
 		s.expectWrites()
 	})
 }
@@ -355,8 +356,8 @@ func TestGatewayStatus_Classes(t *testing.T) {
 func TestGatewayStatus_UnselectedGatewayGetsEvent(t *testing.T) {
 	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
 		warned := func() (names []string) {
-			for _, stored := range s.server.Objects("events") {
-				if event := decode[corev1.Event](t, stored); event.Reason == "GatewayNotSelected" {
+			for _, stored := range s.Server.Objects("events") {
+				if event := Decode[corev1.Event](t, stored); event.Reason == "GatewayNotSelected" {
 					names = append(names, event.InvolvedObject.Name)
 				}
 			}
@@ -365,13 +366,13 @@ func TestGatewayStatus_UnselectedGatewayGetsEvent(t *testing.T) {
 		s.editSpec("Gateway", "shop/forgotten", "gatewayClassName: holdfast")
 		s.editSpec("Gateway", "shop/foreign", "gatewayClassName: other")
 		s.editSpec("Gateway", "shop/second", "gatewayClassName: holdfast")
-		pass(55 * time.Second)
+		Pass(55 * time.Second)
 		s.editStatus("Gateway", "second", "conditions: [{type: Accepted, status: 'True', observedGeneration: 1}]")
 		if got := warned(); len(got) > 0 {
 			t.Errorf("%v got events within a minute", got)
 		}
 
-		pass(5 * time.Minute)
+		Pass(5 * time.Minute)
 		if diff := cmp.Diff([]string{"forgotten"}, warned()); diff != "" {
 			t.Errorf("events (-want +got):\n%s", diff)
 		}
@@ -387,8 +388,8 @@ func (s *statusScenario) addSet(namespace, gateway string) {
 
 // ignoreWrites forgets the writes of the next ten seconds, and the earlier ones.
 func (s *statusScenario) ignoreWrites() {
-	pass(10 * time.Second)
-	s.server.ResetRequests()
+	Pass(10 * time.Second)
+	s.Server.ResetRequests()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.writes = nil
@@ -408,15 +409,15 @@ func TestGatewayStatus_KeepsEntryOfAnotherFleet(t *testing.T) {
 		"set in an unwatched namespace": {
 			parent: "{kind: ListenerSet, namespace: blog, name: set}",
 			attach: func(s *statusScenario) {
-				s.spec.Ingress.Watch.Namespaces = []v1alpha1.NamespaceName{"shop"}
+				s.Spec.Ingress.Watch.Namespaces = []v1alpha1.NamespaceName{"shop"}
 				s.addSet("blog", "second")
 			},
 		},
 		"Gateway in an unwatched namespace": {
 			parent: "{namespace: blog, name: second}",
 			attach: func(s *statusScenario) {
-				s.spec.Ingress.Watch.Namespaces = []v1alpha1.NamespaceName{"shop"}
-				s.spec.Ingress.GatewayAPI.Gateways = nil
+				s.Spec.Ingress.Watch.Namespaces = []v1alpha1.NamespaceName{"shop"}
+				s.Spec.Ingress.GatewayAPI.Gateways = nil
 				s.editSpec("HTTPRoute", "shop/a", "parentRefs: [{namespace: blog, name: second}]")
 			},
 		},
@@ -424,12 +425,12 @@ func TestGatewayStatus_KeepsEntryOfAnotherFleet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runStatusScenario(t, func(_ *testing.T, s *statusScenario) {
 				s.editSpec("Gateway", "shop/second", "gatewayClassName: holdfast")
-				s.restart(func() { tc.attach(s) })
-				pass(time.Minute)
+				s.Restart(func() { tc.attach(s) })
+				Pass(time.Minute)
 				s.ignoreWrites()
 
 				s.editStatus("HTTPRoute", "a", "parents: [{parentRef: "+tc.parent+", controllerName: "+ownController+"}]")
-				pass(2 * time.Minute)
+				Pass(2 * time.Minute)
 				s.expectWrites()
 			})
 		})
@@ -443,17 +444,17 @@ func TestGatewayStatus_ReleasesSet(t *testing.T) {
 		change func(*statusScenario)
 		want   []string
 	}{
-		"the set is deleted": {func(s *statusScenario) { s.remove("ListenerSet", "shop/set") }, []string{"a", "main Accepted@2 Programmed@2 192.0.2.1"}},
+		"the set is deleted": {func(s *statusScenario) { s.Remove("ListenerSet", "shop/set") }, []string{"a", "main Accepted@2 Programmed@2 192.0.2.1"}},
 		"the set moves to another class": {func(s *statusScenario) {
 			s.editSpec("Gateway", "shop/foreign", "gatewayClassName: other")
 			s.addSet("shop", "foreign")
 		}, []string{"a", "main Accepted@2 Programmed@2 192.0.2.1", released}},
 		"the Gateway leaves": {func(s *statusScenario) { s.editGateway("other") }, []string{"a", "main Accepted@0=Pending Programmed@0=Pending", released}},
 		"another controller takes the recreated Gateway": {func(s *statusScenario) {
-			s.remove("Gateway", "shop/main")
+			s.Remove("Gateway", "shop/main")
 			s.expectWrites("a set: Accepted@2 ResolvedRefs@2 Programmed@2=NotAttached", "set Accepted@1=ParentNotAccepted Programmed@1=ParentNotAccepted")
-			pass(5 * time.Second) // the periodic resync must not come before the next render
-			s.pod.setDelay(time.Second)
+			Pass(5 * time.Second) // the periodic resync must not come before the next render
+			s.Pod.SetDelay(time.Second)
 			s.editGateway("other")
 			s.editStatus("ListenerSet", "set", "conditions: [{type: Accepted, status: 'True', observedGeneration: 1}]")
 		}, []string{"a"}},
@@ -466,7 +467,7 @@ func TestGatewayStatus_ReleasesSet(t *testing.T) {
 
 				tc.change(s)
 				s.expectWrites(tc.want...)
-				pass(time.Minute)
+				Pass(time.Minute)
 				s.expectWrites()
 			})
 		})
