@@ -25,6 +25,7 @@ func block(s *Tenants) (repair func()) {
 }
 
 func TestBlocked_CorrectedFirstTemplateNeedsNoRestart(t *testing.T) {
+	effort.SkipIfShort(t)
 	InBothModes(t, func(_ *testing.T, s *Tenants) {
 		s.DeleteProxy(s.Pod)
 		good := s.Spec.HAProxyConfig.Template

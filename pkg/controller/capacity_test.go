@@ -49,6 +49,7 @@ func countServers(s *Scenario, prefix string) int {
 }
 
 func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
 	runSmallFleet(t, func(t *testing.T, s *Scenario) {
 		s.Restart()
 		s.ExpectCondition(v1alpha1.ConditionCapacityAvailable, "True AsExpected", "route units: 1, certificates: 1")

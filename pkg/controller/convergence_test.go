@@ -89,6 +89,7 @@ func TestStatus_AddressIsWrittenAndRestoredWithoutRender(t *testing.T) {
 }
 
 func TestRehearsal_CompleteCheckReportsRejectedCheckpoint(t *testing.T) {
+	effort.SkipIfShort(t)
 	RunScenario(t, func(t *testing.T, s *Scenario) {
 		s.Restart()
 		s.Haproxy.Verdict.Store(&check.Validation{Outcome: check.Refused, Version: "3.0", Message: "unknown keyword"})

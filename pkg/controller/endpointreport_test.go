@@ -15,6 +15,7 @@ import (
 )
 
 func TestReport_EndpointChangesAddNoWrite(t *testing.T) {
+	effort.SkipIfShort(t)
 	RunTenants(t, func(t *testing.T, s *Tenants) {
 		s.Restart()
 		Pass(2 * time.Minute) // includes the resync that gives files their pod entries

@@ -27,6 +27,7 @@ import (
 // A warning on the template survives a flood of events about tenants and about the template
 // itself, during an API server outage of one minute.
 func TestEventWriter_AlarmSurvivesFlood(t *testing.T) {
+	effort.SkipIfShort(t)
 	Install(t, func(t *testing.T, in *Installation) {
 		in.Set(Version(1))
 		template := in.Template()

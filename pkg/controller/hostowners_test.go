@@ -16,9 +16,10 @@ import (
 )
 
 func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
+	effort.SkipIfShort(t)
 	RunTenants(t, func(_ *testing.T, s *Tenants) {
 		isOwnedByShop := s.ContestShop()
-		for _, d := range effort.Sample([]Disruption{SameLeader, NewLeader, CrashedLeader, LostInputs, RecreatedTemplate, LostLeases}) {
+		for _, d := range []Disruption{SameLeader, NewLeader, CrashedLeader, LostInputs, RecreatedTemplate, LostLeases} {
 			d.Do(s)
 			s.Within(0, "shop has its host after: "+d.Name, isOwnedByShop)
 			Pass(2 * Throttle)
@@ -28,7 +29,7 @@ func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
 			return !f.Routes("shop.example/", "shop") && !f.Routes("shop.example/", "blog")
 		}
 		s.Within(Promptly, "nobody has the released host", isFree)
-		for _, d := range effort.Sample([]Disruption{NewLeader, CrashedLeader, LostInputs, RecreatedTemplate, LostLeases}) {
+		for _, d := range []Disruption{NewLeader, CrashedLeader, LostInputs, RecreatedTemplate, LostLeases} {
 			Pass(2 * Throttle)
 			d.Do(s)
 			s.Within(0, "blog stays refused after: "+d.Name, isFree)

@@ -8,12 +8,14 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // The requests for one template change, excluding Lease renewals, grow with the number of pods
 // but not of files. The limit includes replacing the input Secret and its two term checks, the
 // canary's intent write, status write and event, and the term check for writing Ready.
 func TestRequests_ReloadScalesWithPods(t *testing.T) {
+	effort.SkipIfShort(t)
 	const pods, maps, most = 10, 20, 10 + 8 + 4 + 6 + 2
 	// Dropping the delta reads the Leases three times, and the term check for deleting its Secret twice.
 	const mostReads = most + 3 + 2

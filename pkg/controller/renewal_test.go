@@ -36,7 +36,8 @@ func heldRenewalEvents(s *Tenants, expiry time.Time) (count int32) {
 }
 
 func TestHeldRenewal_IsReportedOnTheIngressByEachLeader(t *testing.T) {
-	for name, renew := range effort.Cases(unusableRenewals) {
+	effort.SkipIfShort(t)
+	for name, renew := range unusableRenewals {
 		t.Run(name, func(t *testing.T) {
 			RunTenants(t, func(t *testing.T, s *Tenants) {
 				expiry := time.Now().Add(24 * time.Hour)

@@ -327,6 +327,7 @@ func TestGatewayInputs_SecretsAreWatchedByName(t *testing.T) {
 }
 
 func TestGatewayInputs_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
+	effort.SkipIfShort(t)
 	RunGateways(t, func(_ *testing.T, s *Tenants) {
 		// The fake API server applies no defaults.
 		setRoute := func(site, future string) {

@@ -17,6 +17,7 @@ import (
 const policyCRD = "/securitypolicies.gateway.envoyproxy.io"
 
 func TestGatewayPolicies_CloseRoutesWhileTheirCRDIsInstalled(t *testing.T) {
+	effort.SkipIfShort(t)
 	RunGateways(t, func(t *testing.T, s *Tenants) {
 		s.Restart()
 		s.KeepReaching("blog")

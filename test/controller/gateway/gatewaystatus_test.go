@@ -354,6 +354,7 @@ func TestGatewayStatus_Classes(t *testing.T) {
 }
 
 func TestGatewayStatus_UnselectedGatewayGetsEvent(t *testing.T) {
+	effort.SkipIfShort(t)
 	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
 		warned := func() (names []string) {
 			for _, stored := range s.Server.Objects("events") {

@@ -62,6 +62,7 @@ func templateWarnings(s *Tenants) (messages []string) {
 }
 
 func TestOptionalCRD_IsInstalledLater(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, lose := range waysToLoseCRD {
 		t.Run(name, func(t *testing.T) {
 			RunGateways(t, func(_ *testing.T, s *Tenants) {

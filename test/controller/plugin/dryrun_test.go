@@ -126,6 +126,7 @@ func TestDryRun_HostKeepsServedOwner(t *testing.T) {
 }
 
 func TestDryRun_ComparesDependenciesWithCluster(t *testing.T) {
+	effort.SkipIfShort(t)
 	RunTenants(t, func(_ *testing.T, s *Tenants) {
 		const spec = "type: NodePort, selector: {app: web}, ports: [{name: http, port: 80"
 		s.PutYAML("Service", "shop/web", "spec: {"+spec+`, targetPort: 80, protocol: TCP, nodePort: 30080}], clusterIP: 192.0.2.9, clusterIPs: [192.0.2.9],

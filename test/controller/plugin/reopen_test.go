@@ -152,6 +152,7 @@ func TestRollback_UndoesRevocationOnlyWithReopen(t *testing.T) {
 }
 
 func TestRollback_NamesNoCertificateForPassedThroughHost(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, listenerHost := range []string{"", "hostname: '*.apps.example', "} {
 		RunPassthrough(t, func(t *testing.T, s *Tenants) {
 			issue := func() {

@@ -5,9 +5,11 @@ import (
 	"time"
 
 	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestResume_PreviewNamesIngressThatStaysRefused(t *testing.T) {
+	effort.SkipIfShort(t)
 	RunTenants(t, func(t *testing.T, s *Tenants) {
 		s.RollBackAfter(func() {}, func() {
 			Pass(time.Minute)
