@@ -29,7 +29,7 @@ func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) b
 		}
 
 		for draft := range m.Drafts {
-			isRefused := !draft.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, draft.Site) && needsHost(draft.From)
+			isRefused := !draft.Site.IsZero() && !draft.IsChallenge() && !r.objects.Hosts.MayUse(m.Namespace, draft.Site) && needsHost(draft.From)
 			addIf(isRefused && draft.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
 			addIf(isRefused && draft.Site != model.AnySite, "tenants.sharedHosts", draft.Site.String())
 

@@ -26,7 +26,7 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 			continue // its routes are listed for each host that gets them
 		}
 		for _, route := range site.Routes {
-			fmt.Fprintln(&out, "route", describeRoute(site.Name.Host, route))
+			fmt.Fprintln(&out, "route", describeRoute(site.Name.Host, route)+noteIf(site.OnlyChallenges))
 		}
 		for _, target := range site.ProtectedTargets {
 			fmt.Fprintf(&out, "rewrites on %s must not reach %s of %s, which %s protects\n",
@@ -37,7 +37,7 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 		for _, scheme := range slices.Sorted(maps.Keys(host.Tables)) {
 			for _, table := range host.Tables[scheme] {
 				for _, route := range table.Routes {
-					fmt.Fprintln(&out, "route", describeRoute(scheme+"://"+host.Host, route))
+					fmt.Fprintln(&out, "route", describeRoute(scheme+"://"+host.Host, route)+noteIf(host.OnlyChallenges != nil))
 				}
 			}
 		}
@@ -58,6 +58,13 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 		fmt.Fprintf(&out, "problem %s %s: %s\n", p.Object, p.Reason, p.ForTenant().Text())
 	}
 	return out.String()
+}
+
+func noteIf(onlyChallenges bool) string {
+	if onlyChallenges {
+		return ", only for challenges"
+	}
+	return ""
 }
 
 // storedOwners returns the owner of each host, as a checkpoint stores it.

@@ -1,8 +1,9 @@
 maps:
   # Maps each host or wildcard to the backend for requests that match none of its paths.
+  # A host that has only ACME challenges has a row for each of them instead.
   hosts.map:
     template: |
-      {{ (ingress).Map "hosts" }}
+      {{ (ingress).Map "sites" }}
   # These two map host and path to a backend. Prefixes that match whole segments end with a slash.
   exact.map:
     template: |

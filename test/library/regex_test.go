@@ -91,6 +91,7 @@ func TestIngressLibrary_GuestGetsNoChallenges(t *testing.T) {
 	for _, path := range []string{"/", "/.well-known"} {
 		t.Run(path, func(t *testing.T) {
 			var s regexSite
+			s.add("shop/owner shared/owner")
 			s.add("shop/solver shared" + solved)
 			s.add("guest/app shared" + path)
 			s.add("guest/expression shared/x/.+", useRegex)

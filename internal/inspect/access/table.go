@@ -75,7 +75,9 @@ func (t *Table) withoutChallenges(sites map[string]*rows.Site) *Table {
 	other := *t
 	other.sites = make(map[string]*rows.Site, len(sites))
 	for host, s := range sites {
-		other.sites[host] = s.WithoutChallenges()
+		if !s.OnlyChallenges {
+			other.sites[host] = s.WithoutChallenges()
+		}
 	}
 	return &other
 }

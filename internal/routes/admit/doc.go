@@ -16,6 +16,8 @@
 //
 // Guests have paths on a host without owning it, and the rules 4 and 5 do not apply to them (isGuest).
 //
+// A rule that has only ACME challenges does not name its host. challenges.go admits it once the owners are known.
+//
 // # Hosts of the Gateway API
 //
 // Suppose that shop owns a.x.org, and staging has a route for *.x.org. That route must get no requests for a.x.org.

@@ -15,7 +15,8 @@ import (
 // have their routes.
 //
 // Those are the hosts that routes claim. The hostname of a listener or an assigned wildcard is added if no Ingress gets its
-// requests, and it either has routes or must be isolated from broader ones.
+// requests, and it either has routes or must be isolated from broader ones. Of any other host, they get only the
+// requests for the challenges of routes.
 func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 	if !h.gateways.hasListeners() {
 		return nil
@@ -37,13 +38,22 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 
 		host := h.newGatewayHost(name, copies, problems)
 		isClaimed := h.OwnerOf(name).ByRoutes
-		servesUnclaimed := !hasHostlessIngress && len(host.Tables[model.HTTP])+len(host.Tables[model.HTTPS]) > 0
+		hasSiteRoutes := func(table *model.TableCopy) bool { return !hasOnlyChallenges(table.Routes) }
+		servesUnclaimed := !hasHostlessIngress && slices.ContainsFunc(slices.Concat(host.Tables[model.HTTP], host.Tables[model.HTTPS]), hasSiteRoutes)
 		hasBroader := slices.ContainsFunc(model.Covering(name), func(broader string) bool { return hosts[broader].Host != "" })
 		if isClaimed || servesUnclaimed || hasBroader {
 			hosts[name] = host
 		}
 		if name == model.AnyHost && hasHostlessIngress {
 			reportHostlessIngress(host, problems)
+		}
+	}
+
+	for name, paths := range h.tableChallenges {
+		if hosts[name].Host == "" && !strings.HasPrefix(name, "*") {
+			host := h.newGatewayHost(name, copies, model.Problems{}) // the other routes are not meant to get its requests
+			host.OnlyChallenges = paths
+			hosts[name] = host
 		}
 	}
 	return slices.SortedFunc(maps.Values(hosts), func(a, b model.GatewayHost) int { return strings.Compare(a.Host, b.Host) })
@@ -62,7 +72,7 @@ func (h *Hosts) gatewayHostnames() sets.Set[string] {
 
 	for _, site := range h.ordered {
 		isOwnedWildcard := strings.HasPrefix(site.Name.Host, "*.") && h.routesOwnerOf(site.Name.Host) != ""
-		if site.Name.IsTable() || isOwnedWildcard {
+		if site.Name.IsTable() && !hasOnlyChallenges(site.Routes) || isOwnedWildcard {
 			names.Insert(site.Name.Host)
 		}
 	}

@@ -186,7 +186,7 @@ func (w wildcardIndex) reportExceptions(problems model.Problems) {
 	}
 }
 
-// lostHost is like foreignBelow, but an Ingress also loses the hosts for which a Gateway has only a redirect or a solver.
+// lostHost is like foreignBelow, but an Ingress also loses the hosts for which a Gateway has only a redirect.
 func (w wildcardIndex) lostHost(wildcard bid) string {
 	first := w.foreignBelow(wildcard, model.Owner{})
 	for _, name := range w.ownedBelow[wildcard.host] {

@@ -41,7 +41,7 @@ func comparePaths(before, after *parse.Declaration) (changes pathChanges) {
 	hosts := sets.New[string]()
 	values := sets.New[string]()
 	for draft := range before.Drafts {
-		if draft.Err != nil {
+		if draft.Err != nil || draft.IsChallenge() { // a challenge is removed when it is over, and not to deny requests
 			continue
 		}
 

@@ -3,6 +3,7 @@ package admit
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -46,13 +47,26 @@ func claimsOf(members []*Member) []claim {
 	return all
 }
 
+// challengesOf returns the served rules that have only challenges. They claim nothing, but their refusals last too.
+// Otherwise a stranger's solver would wait until the host's owner reinstalls its site, and then obtain a certificate.
+func challengesOf(members []*Member) (all []claim) {
+	for _, m := range members {
+		for _, rule := range m.Challenges {
+			if m.Served && rule.Claim() != "" {
+				all = append(all, claim{Rule: rule, member: m, isRendered: true})
+			}
+		}
+	}
+	return all
+}
+
 func (c claim) namespace() string { return c.Claimant(c.member.Namespace) }
 
 func (c claim) bid() bid { return bidOf(c.namespace(), c.Site) }
 
-// canGain is false for the claims that only accompany a site, such as an ACME solver or an error page.
+// canGain is false for the claims that only accompany a site, such as an error page.
 func (c claim) canGain() bool {
-	return c.isRendered && !c.isAlias && !c.KeepsOnly && !c.member.IsACMEChallenge()
+	return c.isRendered && !c.isAlias && !c.KeepsOnly
 }
 
 func (m *Member) attemptAt(host string) model.Attempt {
@@ -151,9 +165,12 @@ func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[m
 	refused := map[model.Attempt]string{}
 	pendingBytes := 0
 	bytesByNamespace := map[string]int{}
-	for _, c := range h.claims {
+	for _, c := range slices.Concat(h.claims, challengesOf(members)) {
 		host := c.Claim()
 		name := h.obstacle(c.namespace(), c.Site)
+		if c.ListsOnlyChallenges {
+			name = cmp.Or(h.barredChallenges[c.member.attemptAt(host)], name)
+		}
 		if owner := owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
 			name = host
 		}

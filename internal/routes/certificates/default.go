@@ -18,7 +18,7 @@ func (d *chooser) keepDefault() {
 	var onCurrentDefault []string
 	for _, site := range d.Hosts.Sites() {
 		host := site.Name.Host
-		isIngressHost := host != model.AnyHost && !site.Name.IsTable()
+		isIngressHost := host != model.AnyHost && !site.Name.IsTable() && !site.OnlyChallenges
 		if !isIngressHost || d.usesListenerWildcard(host) {
 			continue
 		}

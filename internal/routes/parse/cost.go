@@ -7,7 +7,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
 // Cost is the most that an object can add to an output. It does not depend on whether the object is served now,
@@ -124,9 +123,6 @@ func (u SecretUse) Size(bytes int) Size {
 	}
 	return size
 }
-
-// IsChallenge reports whether the draft answers one ACME HTTP-01 challenge.
-func (c *Draft) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
 
 // CostOf measures an object with and without its ACME challenges, because package admit lets challenges exceed some
 // limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.

@@ -20,7 +20,7 @@ import (
 //     value wins unless the default is locked. An own value that loses is reported as overruled.
 //   - A default protection, such as auth-url, is not copied. Declaration.Inherited records it for package resolve.
 //
-// An object that only solves ACME challenges gets no traffic defaults, and overrides no protection.
+// An object that only solves ACME challenges overrides no protection.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bool, options *Options) {
 	d := &options.Defaults
 	own := ownAnnotationsOf(source.Annotations)
@@ -30,9 +30,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	merged.Annotations = map[string]string{}
 	maps.Copy(merged.Annotations, source.Annotations)
 	overruled := d.dropOutranking(merged.Annotations, own)
-	if !isACMESolver {
-		overruled = append(overruled, d.copyTrafficDefaults(merged.Annotations, own)...)
-	}
+	overruled = append(overruled, d.copyTrafficDefaults(merged.Annotations, own)...)
 
 	// 2. Parse the result.
 	p.annotations = parseAnnotations(merged.Annotations, source)

@@ -13,6 +13,7 @@ import (
 // The maps that hold routes have these keys:
 //
 //	hosts.map     example.org                  the route for the requests that match no path
+//	hosts.map     example.org/.well-known/...  see addChallenges
 //	exact.map     example.org/app
 //	prefix.map    example.org/app/
 //	regex-N.map   (?s)^example\.org\|PATTERN   see ScanRow

@@ -53,6 +53,8 @@ type Site struct {
 	expressions map[string]string
 	// Tables has the keys of the sites that are tried in turn, by scheme. Only a Gateway's host has them, and it has no rows.
 	Tables map[string][]string
+	// OnlyChallenges means that the host's other requests are routed as if it had no site.
+	OnlyChallenges bool
 }
 
 // readHost reads the value of a row in the hosts map.
@@ -96,6 +98,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 	for _, row := range m[hostsMap].Entries {
 		if host, _ := splitKey(row.Key); sites[host] == nil && wanted(host) {
 			sites[host] = readHost(host, row.Value)
+			sites[host].OnlyChallenges = isChallengeRow(row)
 			for _, table := range sites[host].TableNames() {
 				isNamed[table] = true
 			}

@@ -1,5 +1,5 @@
-# If the Gateway's namespace only redirects a host or answers its challenges, that keeps Ingresses out, but the route of
-# any namespace can claim the host. Here, shop gets and keeps it.
+# If the Gateway's namespace only redirects a host, that keeps Ingresses out, but the route of any namespace can claim the
+# host. Here, shop gets and keeps it. A solver keeps nobody out.
 kind: Options
 gatewayAPI: {class: holdfast}
 ---
@@ -61,14 +61,7 @@ spec:
     backendRefs: [{name: web, port: 80}]
 ---
 kind: Step
-name: shop's route and an older Ingress name the host
----
-kind: Ingress
-metadata: {namespace: stranger, name: site, creationTimestamp: '2020-01-01T00:00:00Z'}
-spec:
-  defaultBackend: {service: {name: web, port: {number: 80}}}
-  rules:
-  - {host: shop.x.org}
+name: shop's route names the host
 ---
 kind: HTTPRoute
 metadata: {namespace: shop, name: site}
@@ -78,8 +71,7 @@ spec:
   rules: [{backendRefs: [{name: web, port: 80}]}]
 ---
 kind: Step
-name: an older route replaces that Ingress
-delete: [Ingress stranger/site]
+name: an older route names it too
 ---
 kind: HTTPRoute
 metadata: {namespace: older, name: site, creationTimestamp: '2020-01-01T00:00:00Z'}
