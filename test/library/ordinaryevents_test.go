@@ -124,3 +124,20 @@ func TestRenewal_ChallengeSkipsTrafficSettings(t *testing.T) {
 	wider := ingressYAML(1, "t", "site", "e.test", pathToWeb("/.well-known/acme-challenge")+"}")
 	f.apply(withAnnotations(wider, redirect), "e.test"+challengePath+" 301")
 }
+
+// deletedOn marks an object as one that was deleted on a day of January 2026, and still has a finalizer.
+func deletedOn(day int, object string) string {
+	return strings.Replace(object, "metadata: {", fmt.Sprintf("metadata: {deletionTimestamp: '2026-01-%02dT00:00:00Z', ", day), 1)
+}
+
+func TestMove_DepartingOwnerRefusesNoNewcomer(t *testing.T) {
+	f := startLivingFleet(t, unchanged)
+	old := siteYAML(1, "u", "a.test")
+	for createdOn, want := range map[int]string{4: "404", 5: "t", 6: "t"} {
+		successor := siteYAML(createdOn, "t", "a.test")
+		f.apply(old, "a.test/ u")
+		f.apply(deletedOn(5, old)+successor, "a.test/ u")
+		f.apply(successor, "a.test/ "+want)
+		f.apply("")
+	}
+}

@@ -10,7 +10,8 @@
 //  2. The host's own HTTPS or TLS listener refuses the routes of some namespaces (isRefused).
 //  3. The owner in the served output keeps the host while it names it (keepOwners).
 //  4. No namespace gains a name that overlaps one of another namespace, unless the wildcard is a catch-all (overlapping).
-//  5. An object that was refused the host because of another namespace stays refused (earlierObstacle).
+//  5. An object that was refused the host because of another namespace stays refused (earlierObstacle), unless that
+//     namespace had already deleted its objects (awaitsDeparture).
 //  6. The namespace of the oldest object that names the host gains it (recordOldest).
 //  7. A host that no object names belongs to the owner of its wildcard (ownerByWildcard).
 //

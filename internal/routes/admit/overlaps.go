@@ -2,6 +2,7 @@ package admit
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -136,17 +137,29 @@ func (w wildcardIndex) above(b bid) string {
 	return ""
 }
 
-// foreignBelow returns the first, alphabetically, of the other namespaces' names that a wildcard matches, or "". It skips
-// those that the wildcard has matched for its previous owner, which may be nobody.
-func (w wildcardIndex) foreignBelow(wildcard bid, previous model.Owner) (first string) {
+// allForeignBelow returns the other namespaces' names that a wildcard matches. It skips those that the wildcard has matched
+// for its previous owner, which may be nobody.
+func (w wildcardIndex) allForeignBelow(wildcard bid, previous model.Owner) (names []string) {
 	for _, name := range w.ownedBelow[wildcard.host] {
 		isForeign := w.owners[name] != model.AnyRoutes && w.owners[name].Namespace != wildcard.owner.Namespace
 		isNewMatch := w.matches(wildcard, name) && !w.matches(bid{previous, wildcard.host}, name)
-		if isForeign && isNewMatch && (first == "" || name < first) {
-			first = name
+		if isForeign && isNewMatch {
+			names = append(names, name)
 		}
 	}
-	return first
+	return names
+}
+
+// foreignBelow returns the first, alphabetically, of allForeignBelow, or "".
+func (w wildcardIndex) foreignBelow(wildcard bid, previous model.Owner) string {
+	return firstOf(w.allForeignBelow(wildcard, previous))
+}
+
+func firstOf(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return slices.Min(names)
 }
 
 // mayOverlap reports whether the operator now allows a host beside the name for which it was refused. The deletion of

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -156,13 +157,14 @@ func (h *Hosts) onlyOperatorRemoves(obstacle string, c claim) bool {
 	return obstacle == c.Claim() || isBelow && h.namesExclusiveWildcard(c) && !h.isArranged(obstacle)
 }
 
-// refusals returns model.Owners.Refused, given the owners of this output.
+// refusals returns model.Owners.Refused, given the index of the owners of this output.
 //
 // The entry of a rendered rule is part of its parse.Cost. Pending revisions are not charged, so the limits of their
 // reserved hosts apply to their new entries.
-func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[model.Attempt]string {
+func (h *Hosts) refusals(members []*Member, wildcards wildcardIndex) map[model.Attempt]string {
 	const entryBytes = 32
 	refused := map[model.Attempt]string{}
+	departing := sync.OnceValue(func() departures { return h.indexDepartures(members) })
 	pendingBytes := 0
 	bytesByNamespace := map[string]int{}
 	for _, c := range slices.Concat(h.claims, challengesOf(members)) {
@@ -171,7 +173,7 @@ func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[m
 		if c.ListsOnlyChallenges {
 			name = cmp.Or(h.barredChallenges[c.member.attemptAt(host)], name)
 		}
-		if owner := owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
+		if owner := wildcards.owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
 			name = host
 		}
 		if name == "" || c.KeepsOnly {
@@ -179,6 +181,9 @@ func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[m
 		}
 
 		earlier := h.earlierObstacle(c.member, host)
+		if earlier == "" && wildcards.awaitsDeparture(c, name, departing()) {
+			continue // an earlier refusal stays, because it may be for an object that is being reinstalled
+		}
 		if name != host && h.onlyOperatorRemoves(earlier, c) {
 			name = earlier
 		}
