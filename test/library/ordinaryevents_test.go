@@ -141,3 +141,14 @@ func TestMove_DepartingOwnerRefusesNoNewcomer(t *testing.T) {
 		f.apply("")
 	}
 }
+
+func TestReinstall_WildcardReturnsAboveGuest(t *testing.T) {
+	f := startLivingFleet(t, withGatewayAPI(t))
+	wildcard := httpRouteYAML(1, "t/site", "*.x.test", toWeb)
+	guest := httpRouteYAML(2, "edge/status", "status.x.test", toWeb)
+	f.apply(wildcard)
+	f.apply(wildcard + guest)
+	f.apply(guest+httpRouteYAML(3, "u/site", "*.x.test", toWeb), "a.x.test/ 404", "status.x.test/ edge")
+	f.apply(guest+wildcard, "a.x.test/ t", "status.x.test/ edge")
+	f.apply(guest+wildcard+httpRouteYAML(3, "u/site", "a.x.test", toWeb), "a.x.test/ t")
+}

@@ -2,6 +2,7 @@ package admit
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -138,16 +139,50 @@ func (w wildcardIndex) above(b bid) string {
 }
 
 // allForeignBelow returns the other namespaces' names that a wildcard matches. It skips those that the wildcard has matched
-// for its previous owner, which may be nobody.
+// for its previous owner, which may be nobody, or for the same namespace before a reinstall.
 func (w wildcardIndex) allForeignBelow(wildcard bid, previous model.Owner) (names []string) {
 	for _, name := range w.ownedBelow[wildcard.host] {
-		isForeign := w.owners[name] != model.AnyRoutes && w.owners[name].Namespace != wildcard.owner.Namespace
-		isNewMatch := w.matches(wildcard, name) && !w.matches(bid{previous, wildcard.host}, name)
-		if isForeign && isNewMatch {
+		earlier := w.earlierAbove(name)
+		returns := earlier.Namespace == wildcard.owner.Namespace && model.Covers(earlier.Wildcard, wildcard.host)
+		if w.matchesForeign(wildcard, name) && !returns && !w.matches(bid{previous, wildcard.host}, name) {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+func (w wildcardIndex) matchesForeign(wildcard bid, name string) bool {
+	return w.owners[name] != model.AnyRoutes && w.owners[name].Namespace != wildcard.owner.Namespace && w.matches(wildcard, name)
+}
+
+// earlierAbove returns the entry of the served output for a guest's name, unless that name has changed hands since.
+func (w wildcardIndex) earlierAbove(name string) model.OwnedWildcard {
+	if w.served.Hosts[name].Namespace != w.owners[name].Namespace {
+		return model.OwnedWildcard{}
+	}
+	return w.served.Above[name]
+}
+
+// aboveGuests returns model.Owners.Above. Of several wildcards, it has the broadest.
+func (w wildcardIndex) aboveGuests() map[string]model.OwnedWildcard {
+	above := map[string]model.OwnedWildcard{}
+	for name := range w.served.Above {
+		if earlier := w.earlierAbove(name); earlier.Namespace != "" {
+			above[name] = earlier
+		}
+	}
+
+	narrowestFirst := func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }
+	for _, wildcard := range slices.SortedFunc(maps.Keys(w.isCatchAll), narrowestFirst) {
+		owner := w.owners[wildcard]
+		for _, name := range w.ownedBelow[wildcard] {
+			hasBroader := above[name].Namespace == owner.Namespace && model.Covers(above[name].Wildcard, wildcard)
+			if w.isExclusive(wildcard) && w.matchesForeign(bid{owner, wildcard}, name) && !hasBroader {
+				above[name] = model.OwnedWildcard{Namespace: owner.Namespace, Wildcard: wildcard}
+			}
+		}
+	}
+	return above
 }
 
 // foreignBelow returns the first, alphabetically, of allForeignBelow, or "".
@@ -199,15 +234,13 @@ func (w wildcardIndex) reportExceptions(problems model.Problems) {
 	}
 }
 
-// lostHost is like foreignBelow, but an Ingress also loses the hosts for which a Gateway has only a redirect.
+// lostHost returns the first of the other namespaces' names that a wildcard matches, or "". An Ingress also loses the hosts
+// for which a Gateway has only a redirect.
 func (w wildcardIndex) lostHost(wildcard bid) string {
-	first := w.foreignBelow(wildcard, model.Owner{})
-	for _, name := range w.ownedBelow[wildcard.host] {
-		if w.owners[name] == model.AnyRoutes && !wildcard.owner.ByRoutes && w.matches(wildcard, name) {
-			first = min(cmp.Or(first, name), name)
-		}
-	}
-	return first
+	return firstOf(slices.DeleteFunc(slices.Clone(w.ownedBelow[wildcard.host]), func(name string) bool {
+		isRedirected := w.owners[name] == model.AnyRoutes && !wildcard.owner.ByRoutes && w.matches(wildcard, name)
+		return !isRedirected && !w.matchesForeign(wildcard, name)
+	}))
 }
 
 // describe names a host of another namespace in a message, for the operator only.
