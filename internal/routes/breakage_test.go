@@ -72,6 +72,10 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 		},
 		{name: "port", editAfter: func(i *networkingv1.Ingress) { firstBackend(i).Port.Number = 81 }, cause: "no usable port 81"},
 
+		{name: "body size", before: "proxy-body-size=1g", after: "proxy-body-size=10MB", cause: "proxy-body-size is invalid"},
+		{name: "second typo", before: typo, after: typo + " & affinity=cooky", cause: "affinity is invalid"},
+
+		{name: "typo that is already served", before: typo, after: typo, paths: "x.example/a x.example/new"},
 		{name: "valid edit", after: "proxy-read-timeout=60"},
 		{name: "invalid allow list", after: "allowlist-source-range=10.0.0.0/88"},
 		{name: "unknown snippet", after: "configuration-snippet=internal;"},

@@ -152,3 +152,19 @@ func TestReinstall_WildcardReturnsAboveGuest(t *testing.T) {
 	f.apply(guest+wildcard, "a.x.test/ t", "status.x.test/ edge")
 	f.apply(guest+wildcard+httpRouteYAML(3, "u/site", "a.x.test", toWeb), "a.x.test/ t")
 }
+
+func TestTypo_InvalidTuningCountsAsAbsent(t *testing.T) {
+	f := startLivingFleet(t, withDefaults(t, "annotations: {proxy-body-size: 16m}"))
+	site := siteYAML(1, "t", "a.test")
+	out := f.apply(withAnnotations(site, "proxy-read-timeout: 6O", "proxy-body-size: 10MB", "affinity: cooky", "upstream-hash-by: $unknown"), "a.test/ t")
+	if state := fmt.Sprint(settledView(t, out, "t/site").State); state != "Degraded" {
+		t.Errorf("the site is %s, want Degraded", state)
+	}
+	if got := f.request("POST", "a.test", "/", "Content-Length: 20000000").status; got != 413 {
+		t.Errorf("a body above the fleet's limit gets %d, want 413", got)
+	}
+
+	for _, typo := range []string{"backend-protocol: HTTP2", "ssl-redirect: 'no'", "allowlist-source-range: 10.0.0.0/88"} {
+		f.apply(withAnnotations(site, "proxy-read-timeout: 6O", typo), "a.test/ 403")
+	}
+}

@@ -10,14 +10,13 @@ import (
 type bodySize struct {
 	// bytes is zero if there is no limit.
 	bytes int64
-	err   error
 }
 
 var bodySizeAnnotations = []annotation[bodySize]{{
 	keys: keys(ingressNginx, "proxy-body-size"), parse: parseBodySize,
 	description: "Responds with 413 if `Content-Length` exceeds this size, such as `512k`, `8m` or `1g`. " +
 		"**A chunked or HTTP/2 body without that header [can exceed it](http.md#request-bodies).** " +
-		"There is no limit by default, for `0`, or for an invalid value, which causes an event.",
+		"There is no limit by default, or for `0`.",
 }}
 
 // bodySizePattern matches sizes that fit into an int64.
@@ -25,8 +24,7 @@ var bodySizePattern = regexp.MustCompile(`^([0-9]{1,18}b?|[0-9]{1,9}[kmg])$`)
 
 func parseBodySize(s *bodySize, value string) error {
 	if !bodySizePattern.MatchString(strings.ToLower(value)) {
-		s.err = withValue(value, errors.New("annotation "+ingressNginx+"proxy-body-size is invalid, so bodies are not limited; use a size such as 8m"))
-		return nil
+		return withValue(value, errors.New("expected a size such as 8m"))
 	}
 
 	value = strings.ToLower(value)

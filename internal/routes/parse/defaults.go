@@ -142,7 +142,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	a.completeCustomErrors(pages, false)
 	p := a.protections(source)
 	auth := ptr.Deref(p.Auth, Auth{})
-	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), cmp.Or(a.delivery.invalid...), a.bodySize.err,
+	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), cmp.Or(a.delivery.invalid...),
 		a.customErrors.err, auth.Err); {
 	case err != nil:
 		return err

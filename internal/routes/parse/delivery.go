@@ -31,8 +31,7 @@ func parseRequestBuffering(d *delivery, value string) error {
 	case "off", "false":
 		d.streams = true
 	default:
-		d.invalid = append(d.invalid,
-			withValue(value, errors.New("annotation "+ingressNginx+requestBuffering+" has no effect with this value; use on or off")))
+		return withValue(value, errors.New("expected on or off"))
 	}
 	return nil
 }

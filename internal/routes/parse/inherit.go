@@ -3,7 +3,6 @@ package parse
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -23,18 +22,21 @@ import (
 // An object that only solves ACME challenges overrides no protection.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bool, options *Options) {
 	d := &options.Defaults
-	own := ownAnnotationsOf(source.Annotations)
 
 	// 1. Merge the traffic defaults into a copy of the annotations.
 	merged := *source
-	merged.Annotations = map[string]string{}
-	maps.Copy(merged.Annotations, source.Annotations)
+	merged.Annotations, p.out.invalidTuning = withoutInvalidTuning(source.Annotations, d.Locked)
+	own := ownAnnotationsOf(merged.Annotations)
 	overruled := d.dropOutranking(merged.Annotations, own)
 	overruled = append(overruled, d.copyTrafficDefaults(merged.Annotations, own)...)
 
 	// 2. Parse the result.
 	p.annotations = parseAnnotations(merged.Annotations, source)
 	p.overruled = overruled
+	for _, t := range p.out.invalidTuning {
+		p.absent = append(p.absent, t.asAbsent())
+	}
+
 	p.enforceLockedTimeouts(d)
 	p.traffic.BufferBody = p.delivery.buffers && !d.Parsed.BufferBody
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody

@@ -173,7 +173,7 @@ func rollbackWithHeldTypo(s *scenario) (repair func()) {
 		}
 		return nil
 	})
-	annotate(blog, map[string]string{"proxy-read-timeout": "6O"})
+	annotate(blog, map[string]string{"backend-protocol": "HTTP2"})
 	s.restartControllers(nil)
 	s.awaitPinned()
 	return func() {
