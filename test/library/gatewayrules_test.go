@@ -74,7 +74,7 @@ func TestGateway_UnsupportedRuleNeverFallsThrough(t *testing.T) {
 		"unknown in match":  "matches: [{path: {value: /admin}, method: PUT, negate: true}], " + toWeb,
 		"path expression":   "matches: [{path: {type: RegularExpression, value: '/admin(/|$)(a|b)*'}}], " + toWeb,
 		"closed expression": "matches: [{path: {type: RegularExpression, value: '/admin(/|$).*'}}], " + unknownFilter + toWeb,
-		"header expression": "matches: [{path: {value: /admin}, headers: [{type: RegularExpression, name: a, value: .*}]}], " + toWeb,
+		"invalid header":    "matches: [{path: {value: /admin}, headers: [{name: 'a b', value: c}]}], " + toWeb,
 	} {
 		t.Log(name)
 		p.deploy(base + httpRouteYAML(2, "shop/a", hostA, toWeb, rule, forPath("/public")+replacePrefix("/")+toWeb))

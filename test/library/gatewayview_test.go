@@ -46,7 +46,7 @@ func TestView_DescribesRoutes(t *testing.T) {
 		annotate(route(1, "site", "a.x.org", conditions+replacePrefix("/v2")+weights), fromOffice) +
 		annotate(route(2, "twin", "a.x.org", conditions+weights), fromOffice) +
 		route(1, "bad-filter", "b.x.org", setHeader(`"hunter2\n"`)+toWeb) +
-		route(1, "bad-match", "c.x.org", "matches: [{headers: [{type: RegularExpression, name: Key, value: hunter2}]}], "+toWeb) +
+		route(1, "bad-match", "c.x.org", "matches: [{headers: [{name: 'a key', value: hunter2}]}], "+toWeb) +
 		route(1, "no-service", "f.x.org", "backendRefs: [{name: gone, port: 80}]") +
 		route(1, "no-pods", "g.x.org", "backendRefs: [{name: web, port: 80, weight: 0}, {name: next, port: 80, weight: 1}]") +
 		annotate(route(1, "no-list", "h.x.org", toWeb), "allowlist-source-range: invalid") +

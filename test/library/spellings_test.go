@@ -257,7 +257,7 @@ func TestGateway_RewriteReachesNoProtectedMethodOfAnyService(t *testing.T) {
 		})
 	}
 
-	const unsupported = "Delete}, headers: [{type: RegularExpression, name: role, value: a.*}]"
+	const unsupported = "Delete}, headers: [{name: 'a role', value: a}]"
 	p.deploy(base + open + strings.Replace(staff, "Delete}", unsupported, 1))
 	p.expectStatuses(map[string]int{"/shop.Cart/Delete": 500, "/api/shop.Cart/Delete": 403, "/public/Delete": 200})
 }

@@ -13,6 +13,8 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
@@ -21,6 +23,8 @@ type match struct {
 	path model.Path
 	// err says why the match cannot be evaluated. path then covers all requests that its author could have meant.
 	err error
+	// valueErr says why the value of a header or a query parameter cannot be tested. path then asks only for its presence.
+	valueErr error
 }
 
 // maxPathBytes is the CRDs' limit for the new path of a filter.
@@ -29,24 +33,33 @@ const maxPathBytes = 1024
 // validPath is the CRDs' rule for a literal path.
 var validPath = regexp.MustCompile(`^/(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|%[0-9a-fA-F]{2})*$`)
 
-var errExpression = errors.New("regular expressions are supported only for paths")
+var errExpression = errors.New("regular expressions are supported only for paths and headers")
+
+// valueMatch is a condition for a header or a query parameter, as it was declared.
+type valueMatch struct {
+	name, value, kind string
+	isQuery           bool
+}
+
+func newValueMatch[N, K ~string](name N, value string, kind *K) valueMatch {
+	return valueMatch{name: strings.ToLower(string(name)), value: value, kind: string(ptr.Deref(kind, "Exact"))}
+}
 
 func httpMatch(given v1.HTTPRouteMatch) match {
 	path := ptr.Deref(given.Path, v1.HTTPPathMatch{})
 	m := pathMatch(ptr.Deref(path.Value, "/"), ptr.Deref(path.Type, v1.PathMatchPathPrefix))
 
-	conditions := model.Conditions{Method: string(ptr.Deref(given.Method, ""))}
+	var headers, query []valueMatch
 	for _, h := range given.Headers {
-		m.requireExact((*string)(h.Type))
-		conditions.Headers = append(conditions.Headers, model.Header{Name: strings.ToLower(string(h.Name)), Value: h.Value})
+		headers = append(headers, newValueMatch(h.Name, h.Value, h.Type))
 	}
 
 	for _, q := range given.QueryParams {
-		m.requireExact((*string)(q.Type))
-		conditions.Query = append(conditions.Query, model.Header{Name: decodeQuery(string(q.Name)), Value: decodeQuery(q.Value)})
+		kind := string(ptr.Deref(q.Type, v1.QueryParamMatchExact))
+		query = append(query, valueMatch{name: decodeQuery(string(q.Name)), value: decodeQuery(q.Value), kind: kind, isQuery: true})
 	}
 
-	m.setConditions(conditions)
+	m.setConditions(model.Conditions{Method: string(ptr.Deref(given.Method, ""))}, headers, query)
 	return m
 }
 
@@ -67,12 +80,12 @@ func grpcMatch(given v1.GRPCRouteMatch) match {
 		conditions.RPC = name
 	}
 
+	var headers []valueMatch
 	for _, h := range given.Headers {
-		m.requireExact((*string)(h.Type))
-		conditions.Headers = append(conditions.Headers, model.Header{Name: strings.ToLower(string(h.Name)), Value: h.Value})
+		headers = append(headers, newValueMatch(h.Name, h.Value, h.Type))
 	}
 
-	m.setConditions(conditions)
+	m.setConditions(conditions, headers, nil)
 	return m
 }
 
@@ -110,29 +123,60 @@ func uncertainPath(declared string) model.Path {
 	return path
 }
 
-func (m *match) requireExact(kind *string) {
-	if ptr.Deref(kind, "Exact") != "Exact" {
-		m.err = errExpression
+func isControl(r rune) bool { return r != '\t' && unicode.IsControl(r) }
+
+// setConditions adds the headers and the query parameters to c, and validates it. Of several with the same name, only the
+// first counts.
+func (m *match) setConditions(c model.Conditions, headers, query []valueMatch) {
+	hasInvalidName := strings.ContainsFunc(c.Method+c.RPC, isControl)
+	for _, list := range [][]valueMatch{headers, query} {
+		slices.SortStableFunc(list, func(a, b valueMatch) int { return cmp.Compare(a.name, b.name) })
+		for _, each := range slices.CompactFunc(list, func(a, b valueMatch) bool { return a.name == b.name }) {
+			hasInvalidName = hasInvalidName || !httpguts.ValidHeaderFieldName(each.name)
+			m.valueErr = cmp.Or(m.valueErr, each.addTo(&c))
+		}
+	}
+
+	if hasInvalidName {
+		m.err = errors.New("a condition has an invalid name or a control character")
+	}
+	if m.err != nil || c.Count() == 0 {
+		return
+	}
+
+	m.path.Conditions = &c
+	if c.HasPatterns() && !rows.FitsScan(m.path) {
+		m.valueErr = errors.New("the conditions are too long for a match with a regular expression; shorten them")
+		m.path.Conditions = c.WithoutExpressions()
+		if !rows.FitsScan(m.path) {
+			m.err = m.valueErr
+			m.path.Conditions = nil
+		}
 	}
 }
 
-// setConditions validates the conditions. Of several with the same name, only the first counts.
-func (m *match) setConditions(c model.Conditions) {
-	for _, list := range []*[]model.Header{&c.Headers, &c.Query} {
-		slices.SortStableFunc(*list, func(a, b model.Header) int { return cmp.Compare(a.Name, b.Name) })
-		*list = slices.CompactFunc(*list, func(a, b model.Header) bool { return a.Name == b.Name })
+// addTo adds the condition. If that cannot be evaluated, it returns why, and adds one that any value meets.
+func (v valueMatch) addTo(c *model.Conditions) (err error) {
+	pattern := model.Pattern{Name: v.name, IsQuery: v.isQuery}
+	switch {
+	case strings.ContainsFunc(v.value, isControl):
+		err = errors.New("the value of a condition has a control character")
+	case v.kind == "Exact" && v.isQuery:
+		c.Query = append(c.Query, model.Header{Name: v.name, Value: v.value})
+		return nil
+	case v.kind == "Exact":
+		c.Headers = append(c.Headers, model.Header{Name: v.name, Value: v.value})
+		return nil
+	case v.kind != string(v1.HeaderMatchRegularExpression):
+		err = errors.New("the type of a condition is not supported")
+	case v.isQuery:
+		err = errExpression
+	default:
+		pattern, err = parse.HeaderPattern(v.name, v.value)
 	}
 
-	isControl := func(r rune) bool { return r != '\t' && unicode.IsControl(r) }
-	isInvalid := func(h model.Header) bool {
-		return !httpguts.ValidHeaderFieldName(h.Name) || strings.ContainsFunc(h.Value, isControl)
-	}
-	if slices.ContainsFunc(slices.Concat(c.Headers, c.Query), isInvalid) || strings.ContainsFunc(c.Method+c.RPC, isControl) {
-		m.err = errors.New("a condition has an invalid name or a control character")
-	}
-	if m.err == nil && c.Count() > 0 {
-		m.path.Conditions = &c
-	}
+	c.Patterns = append(c.Patterns, pattern)
+	return err
 }
 
 var escapedSpace = regexp.MustCompile(`%([01].|20|7F)`)
@@ -155,9 +199,21 @@ var (
 
 // removedHeader returns a header of the match that is removed before routing, or "".
 func (m *match) removedHeader() string {
-	for _, h := range ptr.Deref(m.path.Conditions, model.Conditions{}).Headers {
-		if forwardingHeader.MatchString(separators.Replace(h.Name)) && !presentHeader.MatchString(h.Name) {
-			return h.Name
+	conditions := ptr.Deref(m.path.Conditions, model.Conditions{})
+	var names []string
+	for _, h := range conditions.Headers {
+		names = append(names, h.Name)
+	}
+
+	for _, p := range conditions.Patterns {
+		if !p.IsQuery {
+			names = append(names, p.Name)
+		}
+	}
+
+	for _, name := range names {
+		if forwardingHeader.MatchString(separators.Replace(name)) && !presentHeader.MatchString(name) {
+			return name
 		}
 	}
 	return ""

@@ -147,6 +147,8 @@ type Path struct {
 	Widened  bool     `json:",omitempty"`
 	// IgnoresCase marks a protected literal path of a table. It also gets the other spellings that an expression would match.
 	IgnoresCase bool `json:",omitempty"`
+	// RefusesLongValues marks a protected path of a table. It refuses a request whose header is too long for a Pattern.
+	RefusesLongValues bool `json:",omitempty"`
 	// Unscanned marks a closed path that is left out of the map of regular expressions, which HAProxy scans row by row.
 	// That map sees decoded paths, so it needs no row for /%40 as another spelling of a protected /@.
 	Unscanned bool `json:",omitempty"`

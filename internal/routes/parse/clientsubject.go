@@ -32,6 +32,9 @@ const (
 	maxSubjectChoices      = 2 * maxSubjectBytes
 )
 
+// subjectStart matches where a subject starts, which is after the policy's ID.
+var subjectStart = fmt.Sprintf("(?<=^.{%d})", subjectIDBytes)
+
 // subjectPattern translates the value of auth-tls-match-cn. The result is rebuilt from the syntax tree, because a copy of
 // a value such as CN=a|.* would escape from the ID, and match the subjects of other policies.
 func subjectPattern(value string) (string, error) {
@@ -99,8 +102,7 @@ func toPCRE(re *syntax.Regexp) (pattern string, choices int) {
 	case syntax.OpAnyChar, syntax.OpAnyCharNotNL:
 		return ".", 1
 	case syntax.OpBeginText:
-		// The subject starts after the policy's ID.
-		return fmt.Sprintf("(?<=^.{%d})", subjectIDBytes), 1
+		return subjectStart, 1
 	case syntax.OpEndText:
 		return "$", 1
 	case syntax.OpEmptyMatch, syntax.OpCapture, syntax.OpConcat:

@@ -21,7 +21,7 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 	conditions := 0
 	if given := draft.Path.Conditions; given != nil {
 		isVariable = isVariable || given.RPC != ""
-		conditions = len(given.Headers) + len(given.Query)
+		conditions = given.Searches()
 	}
 
 	isRewritable := isVariable && c.rewrittenServices.Has(service)

@@ -16,6 +16,7 @@ func (p *protector) order(s *site) {
 		p.divideByContentType(s)
 		p.fitRows(s)
 		p.orderExpressions(s)
+		p.completeScan(s)
 	case firstMatchWins:
 		p.orderForFirstMatch(s)
 	default:

@@ -52,7 +52,10 @@ func (p *protector) orderExpressions(s *site) {
 	}
 
 	s.Routes = append(s.Routes, unscanned...)
+}
 
+// completeScan keeps a protected match from being skipped because its row or a header is too long to evaluate.
+func (p *protector) completeScan(s *site) {
 	for _, r := range model.Scanned(s.Routes) {
 		if r.Path.Conditions != nil && !rows.FitsScan(r.Path) {
 			p.problems.Report(r.From, model.ReasonPathUnsupported,
@@ -62,5 +65,7 @@ func (p *protector) orderExpressions(s *site) {
 			r.Path.Conditions = nil
 			r.Weight = nil
 		}
+
+		r.Path.RefusesLongValues = r.Path.Conditions.HasPatterns() && p.mayDeny(r)
 	}
 }

@@ -238,7 +238,7 @@ func (l load) plus(other load) load {
 }
 func (l load) fraction() float64 { return max(l.bytes, l.conditions) }
 
-// excessOf returns the routes without which a row fits, by model.Path.TableKey. Each is the newest remaining route of the
+// excessOf returns the routes without which a row fits, by model.Path.RowKey. Each is the newest remaining route of the
 // namespace that then takes most of the row.
 func excessOf(row []rows.Match, loads map[*model.Route]load) map[string][]*model.Route {
 	var total load
@@ -274,7 +274,7 @@ func excessOf(row []rows.Match, loads map[*model.Route]load) map[string][]*model
 	excess := map[string][]*model.Route{}
 	for _, r := range removable {
 		total = total.plus(loads[r])
-		if key := r.Path.TableKey(); total.fraction() > 1 {
+		if key := r.Path.RowKey(); total.fraction() > 1 {
 			excess[key] = append(excess[key], r)
 		}
 	}
@@ -314,7 +314,10 @@ func (p *protector) evict(matches []rows.Match, losers sets.Set[*model.Route]) (
 	// The closed route stands for all requests that no kept match takes. If a kept match has no conditions, there are none.
 	isUnconditional := func(m rows.Match) bool { return m[0].Path.Conditions == nil }
 	if closedRoute != nil && !slices.ContainsFunc(kept, isUnconditional) {
-		closedRoute.Path.Conditions = nil
+		if !closedRoute.Path.Conditions.HasPatterns() { // such a match has a row of its own
+			closedRoute.Path.Conditions = nil
+		}
+
 		kept = append(kept, rows.Match{closedRoute})
 	}
 	return kept

@@ -112,6 +112,7 @@ var conditionKinds = strings.NewReplacer("@:method", "method", "@:rpc", "gRPC me
 // Names returns texts such as "method", "header x-beta" and "query debug". They are not validated.
 func (c Conditions) Names() (names []string) {
 	for encoded, value := range c.all {
+		encoded, _, _ = strings.Cut(encoded, patternSuffix)
 		name, _ := url.PathUnescape(encoded) // a malformed name stays empty
 		if name == "@:grpc" && value == "" {
 			name = "no " + name
@@ -260,15 +261,22 @@ func NamedChoices(file string, row plan.MapEntry) iter.Seq2[string, Choice] {
 
 func nameOfTableRow(key string) string {
 	name := withoutDigest(key)
+	table, rowKey := splitKey(name)
+	tableKey, digest := model.SplitRowKey(rowKey)
+	if digest != "" {
+		name = table + tableKey
+		digest = " (patterns " + digest + ")"
+	}
+
 	if path, isExact := strings.CutSuffix(name, model.ExactSuffix); isExact {
 		name = path + " (Exact)"
 	} else if table, pattern, isExpression := cutExpression(name); isExpression {
 		name = nameOfExpression(table, pattern)
 	}
 	if len(name) > maxNameBytes {
-		return name[:maxNameBytes] + "..." + model.Digest(name)
+		return name[:maxNameBytes] + "..." + model.Digest(name) + digest
 	}
-	return name
+	return name + digest
 }
 
 // patternToken matches a character class or an escape.

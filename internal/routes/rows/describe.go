@@ -182,6 +182,7 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 	listed := map[nameAndRoute]bool{}
 	for _, row := range entries {
 		_, path := splitKey(row.Key)
+		path, _ = model.SplitRowKey(path)
 		position := 0
 		for name, c := range NamedChoices(TablesMap, row) {
 			if c.Share == 0 {

@@ -103,9 +103,18 @@ func anyReadingOf(conditions *model.Conditions) (pattern string) {
 		}
 
 		if isPseudoHeader := strings.HasPrefix(c.name, ":"); !isPseudoHeader {
-			name = quotedPunctuation.ReplaceAllLiteralString(urlpath.QuoteLiteral(strings.TrimSuffix(c.name, ": ")), `[\W_]`) + `:\x20`
+			name = anySpellingOf(strings.TrimSuffix(c.name, ": "))
 		}
 		pattern += fmt.Sprintf(`(?=(?s:.*)\n%s%s\r)`, name, value)
 	}
+
+	for _, p := range conditions.Patterns {
+		pattern += anyReadingOfPattern(p)
+	}
 	return pattern
+}
+
+// anySpellingOf returns an expression for the start of a header's line, with any punctuation in its name.
+func anySpellingOf(name string) string {
+	return quotedPunctuation.ReplaceAllLiteralString(urlpath.QuoteLiteral(name), `[\W_]`) + `:\x20`
 }

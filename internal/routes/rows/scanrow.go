@@ -17,6 +17,8 @@ type ScanRow struct {
 	Key, Value string
 	// When has the conditions that a table's row tests too.
 	When Conditions
+	// rowKey is the model.Path.RowKey that a table's row selects.
+	rowKey string
 	// repeatsLiteralRoute means that the route also has a row in the map of exact paths or of prefixes.
 	repeatsLiteralRoute bool
 	pathPattern

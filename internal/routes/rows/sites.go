@@ -121,7 +121,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 	return sites
 }
 
-// rowFor returns the row of a table that has exactly this model.Path.TableKey, or "".
+// rowFor returns the row of a table that has exactly this model.Path.RowKey, or "".
 func (s *Site) rowFor(key string) string {
 	if exact, isExact := strings.CutSuffix(key, model.ExactSuffix); isExact {
 		return s.Exact[exact]
@@ -191,13 +191,34 @@ func (s *Site) Rows() (all []Row) {
 	// A table's expression has a row for each of its matches, and each leads to all of them.
 	isListed := map[string]bool{}
 	for _, row := range s.Scan {
-		if !row.repeatsLiteralRoute && !isListed[ReadKey(row.Key)] {
+		if _, digest := model.SplitRowKey(row.rowKey); digest != "" {
+			all = append(all, s.rowsWithPatterns(&row)...)
+		} else if !row.repeatsLiteralRoute && !isListed[ReadKey(row.Key)] {
 			isListed[ReadKey(row.Key)] = s.Name.IsTable()
 			add(model.Expression, ReadKey(row.Key), row.Value)
 		}
 	}
 
 	slices.SortStableFunc(all, func(a, b Row) int { return cmp.Or(cmp.Compare(a.Value, b.Value), cmp.Compare(a.Kind, b.Kind)) })
+	return all
+}
+
+// rowsWithPatterns returns the routes of a match with patterns, whose conditions only the scan has in full.
+func (s *Site) rowsWithPatterns(row *ScanRow) (all []Row) {
+	tableKey, _ := model.SplitRowKey(row.rowKey)
+	key := model.Key{Site: s.Name, Kind: model.Prefix(tableKey).Kind, Value: tableKey}
+	if exact, isExact := strings.CutSuffix(tableKey, model.ExactSuffix); isExact {
+		key.Kind, key.Value = model.Exact, exact
+	} else if strings.HasPrefix(tableKey, model.ExpressionMark) {
+		key.Kind, key.Value = model.Expression, ReadKey(row.Key)
+	}
+
+	for c := range Choices(row.Value) {
+		if row.When.Implies(c.When) && ReadRoute(c.Route).Namespace != "" {
+			c.When = row.When
+			all = append(all, Row{key, c})
+		}
+	}
 	return all
 }
 

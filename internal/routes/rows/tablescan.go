@@ -20,6 +20,7 @@ import (
 //	^TABLE|                TABLE                 the end: look the request's own path up
 //
 // A row also tests the conditions of its route, so that a request that does not meet them continues with the next row.
+// Only such a row can test a model.Pattern, so a table is also scanned up to its last match with one.
 const (
 	scannedMark = "^"
 	// In a key, the path's pattern is between these two texts. The description follows the path after a newline.
@@ -43,7 +44,7 @@ type tableScanRow struct {
 	caseFlag, pattern string
 	// conditionsPattern tests the conditions. when has them for the readers of the row.
 	conditionsPattern, when string
-	// target is a model.Path.TableKey or pathTooLong. If it is empty, the request's own path is looked up.
+	// target is a model.Path.RowKey or pathTooLong. If it is empty, the request's own path is looked up.
 	target string
 }
 
@@ -69,7 +70,7 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 
 	isWritten := map[[3]string]bool{}
 	add := func(row tableScanRow) {
-		if key := [3]string{row.caseFlag, row.pattern, row.when}; !isWritten[key] {
+		if key := [3]string{row.caseFlag, row.pattern, row.conditionsPattern}; !isWritten[key] {
 			isWritten[key] = true
 			scan = append(scan, row)
 		}
@@ -80,6 +81,10 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 	}
 
 	for _, r := range routes {
+		if r.Path.Unscanned {
+			continue
+		}
+
 		e := ExpressionOf(r.Path)
 		if e.MaxPathBytes > 0 {
 			tooLong := fmt.Sprintf("(?=%s).{%d}", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1)
@@ -89,12 +94,18 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 		row := tableScanRow{
 			pattern:           withinLine.Replace(e.Pattern),
 			conditionsPattern: patternOf(r.Path.Conditions),
-			when:              encodeConditions(r.Path.Conditions),
-			target:            r.Path.TableKey(),
+			when:              encodeConditions(r.Path.Conditions) + encodePatterns(r.Path.Conditions),
+			target:            r.Path.RowKey(),
 		}
 		guardMatchesCase := r.Access.Guard != nil && r.Access.Guard.MatchCase
 		if (r.Path.Kind == model.Expression || r.Path.IgnoresCase) && !guardMatchesCase {
 			row.caseFlag = ignoreCase
+		}
+
+		if r.Path.RefusesLongValues {
+			if tooLong := tooLongFor(r.Path.Conditions); tooLong != "" {
+				add(tableScanRow{caseFlag: row.caseFlag, pattern: row.pattern, conditionsPattern: tooLong, target: pathTooLong})
+			}
 		}
 
 		add(row)
@@ -107,7 +118,7 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 // FitsScan reports whether a path's row in TableScanMaps fits into one command of HAProxy's runtime API.
 func FitsScan(p model.Path) bool {
 	key := ExpressionOf(p).Pattern + patternOf(p.Conditions)
-	return len(key)+len(p.TableKey())+len(encodeConditions(p.Conditions)) <= model.MaxRowBytes/2
+	return len(key)+len(p.RowKey())+len(encodeConditions(p.Conditions)+encodePatterns(p.Conditions)) <= model.MaxRowBytes/2
 }
 
 // withinLine keeps a pattern from matching beyond the path. Literal text is quoted, so it contains neither of these texts.
@@ -123,6 +134,12 @@ func patternOf(conditions *model.Conditions) (pattern string) {
 		} else {
 			// A query that was cut also selects the row, which then refuses it.
 			pattern += fmt.Sprintf(`(?=.*+\n.*+\n\r(?:(?:&++(?!%[1]s)[^&\n]*+)*+&*+%[1]s%[2]s&|&.{%[3]d}&))`, name, value, maxQueryBytes+1)
+		}
+	}
+
+	if conditions.HasPatterns() {
+		for _, p := range conditions.Patterns {
+			pattern += routersReadingOf(p)
 		}
 	}
 	return pattern
@@ -180,6 +197,7 @@ func readTableScans(entries []plan.MapEntry, sites map[string]*Site) {
 		row.When = Conditions(strings.TrimSuffix(when, conditionEnd))
 		row.repeatsLiteralRoute = !strings.HasPrefix(key, model.ExpressionMark)
 		row.Value = table.rowFor(key)
+		row.rowKey = key
 		table.Scan = append(table.Scan, row)
 	}
 }

@@ -23,5 +23,5 @@ spec:
   parentRefs: [{namespace: edge, name: public}]
   hostnames: [shop.x.org]
   rules:
-  - matches: [{path: {value: /admin}, headers: [{type: RegularExpression, name: x-role, value: admin.*}]}]
+  - matches: [{path: {value: /admin}, headers: [{name: 'x role', value: admin}]}]
     backendRefs: [{name: web, port: 80}]
