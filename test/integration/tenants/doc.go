@@ -26,6 +26,8 @@
 // A third test plays histories in which the victim has a wildcard or a redirect, and reinstalls its site while the
 // refused objects of strangers wait.
 //
+// A fourth test has no strangers. It plays the ordinary life of innocent sites: reinstalls, moves, renewals and rollouts.
+//
 // Each backend responds with its own name and the request, in place of its servers. No authentication server runs.
 //
 // If Go accepts a certificate and HAProxy rejects it, the test does what the controller does: it
