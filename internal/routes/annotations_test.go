@@ -34,6 +34,7 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		open    = "x.example/ a_web_80"
 		ignored = open + "; AnnotationIgnored a/a"
 		differs = open + "; AnnotationNotApplied a/a"
+		sticky  = open + ".affinity; AnnotationNotApplied a/a"
 		closed  = "x.example/ closed_route; AnnotationUnsupported a/a"
 		invalid = "x.example/ closed_route; AnnotationInvalid a/a"
 	)
@@ -41,7 +42,7 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "cert-manager.io/cluster-issuer=x & meta.helm.sh/release-name=x & notnginx.org/x=y", want: open},
 		{ingress: "whitelist-source-range=0.0.0.0/0,::/0", want: open},
 		{ingress: "proxy-buffering=off & proxy-buffer-size=16k & service-upstream=false", want: ignored},
-		{ingress: "affinity=cookie & session-cookie-domain=a; Secure", want: differs},
+		{ingress: "affinity=cookie & session-cookie-domain=a; Secure", want: sticky},
 		{ingress: "service-upstream=true", want: differs},
 		{ingress: "proxy-buffer-size=128k", want: differs},
 		{ingress: "server-alias=y.example", want: differs},
@@ -86,8 +87,8 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "backend-protocol=FCGI", want: invalid},
 		{ingress: "ssl-redirect=maybe", want: invalid},
 		{ingress: "proxy-read-timeout=-1", want: differs},
-		{ingress: "affinity=cookie & session-cookie-name=a\n  server x 10.0.0.1", want: differs},
-		{ingress: "affinity=cookie & session-cookie-path=/${POD_IP}", want: differs},
+		{ingress: "affinity=cookie & session-cookie-name=a\n  server x 10.0.0.1", want: sticky},
+		{ingress: "affinity=cookie & session-cookie-path=/${POD_IP}", want: sticky},
 		{ingress: `rewrite-target=/\0`, want: invalid},
 		{ingress: "rewrite-target=/a\nb c", want: invalid},
 		{ingress: "rewrite-target=/$request_uri", want: invalid},

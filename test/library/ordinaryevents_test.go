@@ -63,7 +63,7 @@ func routeSolverYAML(namespace, host string) string {
 }
 
 func TestRenewal_DisplacesNothing(t *testing.T) {
-	const defaultBackend = "traffic: {defaultBackend: {service: edge/web, port: 80}}"
+	const defaultBackend = "traffic: {defaultBackend: {namespace: edge, service: web, port: 80}}"
 	for name, edit := range map[string]func(*v1alpha1.HAProxyTemplateConfig){
 		"Ingresses":   withSetting(defaultBackend),
 		"Gateway API": withGatewayAPI(t, defaultBackend),
@@ -86,7 +86,7 @@ func TestRenewal_DisplacesNothing(t *testing.T) {
 }
 
 func TestRenewal_RouteDisplacesNothing(t *testing.T) {
-	f := startLivingFleet(t, withGatewayAPI(t, "traffic: {defaultBackend: {service: u/web, port: 80}}", "tenants: {hostOwners: {assigned.test: t}}"))
+	f := startLivingFleet(t, withGatewayAPI(t, "traffic: {defaultBackend: {namespace: u, service: web, port: 80}}", "tenants: {hostOwners: {assigned.test: t}}"))
 	solver := routeSolverYAML("edge", "a.x.test")
 	f.apply(solver, "a.x.test/ u", "a.x.test"+challengePath+" edge")
 	f.apply(solver+siteYAML(2, "t", "*.x.test"), "a.x.test/ t", "a.x.test"+challengePath+" edge", "b.x.test"+challengePath+" t")

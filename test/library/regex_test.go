@@ -13,6 +13,7 @@ import (
 )
 
 // regexSite builds Ingresses, each of which sends its own name to the application as the host.
+// An ACME challenge skips that annotation, and keeps the host of its request.
 type regexSite struct {
 	objects string
 	count   int
@@ -79,7 +80,7 @@ func TestIngressLibrary_RegexPrecedence(t *testing.T) {
 		"a/": "root /", "a/foo/bar/bar": "three /foo/bar/bar", "a/FOO/Bar/ABCD": "three /FOO/Bar/ABCD", "a/foo/bar/x": "plain /foo/bar/x",
 		"a/Foo/bar": "plain /Foo/bar", "a/foo/x": "short /foo/x", "a/x/foo/x": "root /x/foo/x", "a/%zz%00%0a": "400",
 		"a/n/web": "not /n/web", "a/n/API": "root /n/API", "a/n/X": "root /n/X", "a/gr%c3%b6%C3%9Fe%20%40": "text /gr%c3%b6%C3%9Fe%20%40",
-		"a/steal": "root /steal", "b.example/steal": "404", "b/x": "all /x", "b" + someChallenge: "solver " + someChallenge,
+		"a/steal": "root /steal", "b.example/steal": "404", "b/x": "all /x", "b" + someChallenge: "b " + someChallenge,
 		"shared/x": "owner /x", "shared/cart/x": "cart /cart/x", "shared/CART": "owner /CART", "shared/guest/x": "own /x",
 		"shared" + someChallenge: "owner " + someChallenge,
 	})
@@ -96,7 +97,7 @@ func TestIngressLibrary_GuestGetsNoChallenges(t *testing.T) {
 			s.add("guest/app shared" + path)
 			s.add("guest/expression shared/x/.+", useRegex)
 			s.expect(t, map[string]string{
-				"shared" + someChallenge: "403", "shared" + solved: "solver " + solved,
+				"shared" + someChallenge: "403", "shared" + solved: "shared " + solved,
 				"shared/.well-known/acme": "app /.well-known/acme", "shared/x/y": "expression /x/y",
 			})
 		})

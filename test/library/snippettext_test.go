@@ -22,7 +22,7 @@ func TestIngressLibrary_SnippetsReturnText(t *testing.T) {
 	s.add("guest/s2 shared/h", inServer("location /robots.txt { return 200 proof; }"))
 	s.expect(t, map[string]string{
 		"a/": "a /", "a/robots.txt": "none", "a/empty": "", "a/office": "403", "a/.well-known/security.txt": "proof",
-		"a" + someChallenge: "solver " + someChallenge, "a/.well-known/acme-challenge/other": "404", "b/.well-known/%61cme-challenge/other": "404",
+		"a" + someChallenge: "a " + someChallenge, "a/.well-known/acme-challenge/other": "404", "b/.well-known/%61cme-challenge/other": "404",
 		"b/one": "1", "b/x": "rest", "b/own": "b2 /own", "b/listed": "403", "shared/g": "403", "shared/robots.txt": "s /robots.txt",
 	})
 }
