@@ -9,12 +9,12 @@ import (
 func TestIngressLibrary_RefusalsSpareOnlyChallenges(t *testing.T) {
 	const acme = "/.well-known/acme-challenge/"
 	var s regexSite
-	s.add("shop/a a/", inServer(`location ~ \.php$ { return 410; }`))
+	s.add("shop/site a/", inServer(`location ~ \.php$ { return 410; }`))
 	s.add("shop/one a" + acme + "t")
 	s.add("shop/b b/", inServer(`location ~ /\. { return 410; }`))
 	s.add("shop/all b" + acme)
 	s.expect(t, map[string]string{
-		"a" + acme + "t": "one " + acme + "t", "a" + acme + "t/x": "one " + acme + "t/x", "a" + acme + "t/x.php": "410",
+		"a" + acme + "t": "a " + acme + "t", "a" + acme + "t/x": "a " + acme + "t/x", "a" + acme + "t/x.php": "410",
 		"b" + acme + "T-_1": "all " + acme + "T-_1", "b" + acme + ".env": "410",
 	})
 }
@@ -46,6 +46,8 @@ func TestIngressLibrary_SnippetsApplyBelowTheACMEDirectory(t *testing.T) {
 	s.add("shop/a a"+acme, inLocation(`location ~ \.php$ { return 410; }`))
 	s.add("shop/b b"+acme+"t", inLocation("return 410;"))
 	s.add("shop/c c"+acme+"t", inLocation("return 301 /n;"))
+	s.add("shop/b2 b/")
+	s.add("shop/c2 c/")
 	s.add("shop/d d"+acme, inLocation("rewrite ^ /n redirect;"))
 	s.add("shop/e e/", inServer("deny 127.0.0.1;"))
 	s.add("shop/e2 e" + acme + "t")
@@ -58,7 +60,7 @@ func TestIngressLibrary_SnippetsApplyBelowTheACMEDirectory(t *testing.T) {
 		"b" + acme + "t": "b " + acme + "t", "b" + acme + "t/x": "403",
 		"c" + acme + "t": "c " + acme + "t", "c" + acme + "t/x": "403",
 		"d" + acme + "t": "d " + acme + "t", "d" + acme + "t/x": "302 http://d/n",
-		"e" + acme + "t": "e2 " + acme + "t", "e" + acme + "t/x": "403", "e" + acme + "x.php": "403",
+		"e" + acme + "t": "e " + acme + "t", "e" + acme + "t/x": "403", "e" + acme + "x.php": "403",
 		"f/a.git": "f /a.git", "f/.git/x": "410", "f" + acme + ".git": "410",
 		"g" + acme + "a/b": "308 https://g" + acme + "a/b",
 	})

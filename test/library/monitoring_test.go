@@ -117,7 +117,7 @@ func TestMonitoring_PrometheusNamesClosedIngresses(t *testing.T) {
 		{site("denied", "server-snippet: 'location /x { deny all; }'"), "denied.example/x", 403},
 		{site("loose", listed, "Prefix", "ImplementationSpecific"), "loose.example/loose.php", 403},
 		{site("spelled", listed, "/spelled", "/@me"), "spelled.example/%40me", 403},
-		{site("solver", "configuration-snippet: 'return 404;'", "/solver", challenge), "solver.example" + challenge + "/x", 403},
+		{site("solver", "configuration-snippet: 'return 404;'", "/solver", challenge), "solver.example" + challenge + "/x", 404},
 	} {
 		healthy += tc.object
 		statuses[tc.target] = tc.status

@@ -210,7 +210,7 @@ func TestIngressLibrary_ConfigurationSnippetAppliesToHostWithoutPaths(t *testing
 	s.objects += strings.Replace(hostOnlyYAML("shared", inLocation(everything)), "namespace: shop", "namespace: tenant", 1)
 	s.expect(t, map[string]string{
 		"all/x?q": "302 https://new.test/x?q", "some/old": "301 https://new.test/", "some/x": "404", "gone/": "410", "forwards/a": "404", "denied/": "403",
-		"paths/x": "302 https://new.test/x", "paths/own": "own /own", "paths/admin": "403", "paths" + someChallenge: "acme " + someChallenge,
+		"paths/x": "302 https://new.test/x", "paths/own": "own /own", "paths/admin": "403", "paths" + someChallenge: "paths " + someChallenge,
 		"root/x": "whole /x", "regex/a/b": "expression /a/b", "regex/b": "302 https://new.test/b",
 		"shared/o": "owner /o", "shared/x": "404", "shared" + someChallenge: "404",
 	})
