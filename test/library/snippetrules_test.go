@@ -45,7 +45,7 @@ func TestIngressLibrary_SnippetRules(t *testing.T) {
 	s.expect(t, map[string]string{
 		"a/": "a /", "a/X": "a /X", "a/x": "403", "a/xy": "403", "a//%78/": "403", "a/x/..;/y": "400", "a/o?q": "301 http://a/n",
 		"a/x/open": "a2 /x/open", "a/x/opened": "403", "a/x/OPEN": "403", "a/x/open;a": "400", "a/x/open/.env": "404",
-		"a/i.PHP": "410", "a/i;.php": "400", "a/i.php%0a": "400", "a/.well-known/acme-challenge/t": "acme /.well-known/acme-challenge/t",
+		"a/i.PHP": "410", "a/i;.php": "400", "a/i.php%0a": "400", "a/.well-known/acme-challenge/t": "a /.well-known/acme-challenge/t",
 		"b/old/a%20b?q": "b /a%20b?q", "b/old/own": "b2 /old/own", "b/d?q": "302 http://b/d/?q", "b/t": "b /t",
 		"b/old/admin": "403", "b/old/r": "403", "b/admin/r": "403", "b/admin": "403",
 		"c/": "c /", "c/unlisted": "403", "c/denied": "403", "shared/s": "s /s", "shared/x?q": "301 https://new.test/x?q",

@@ -82,7 +82,7 @@ func startVictimFleet(t *testing.T, hasRSA, hasSets bool) *victimFleet {
 		onSection("http", httpRouteYAML(5, "edge/common", "", forPath("/common")+toWeb)) +
 		httpRouteYAML(5, "shop/login", "login.apps.test', 'deep.eu.apps.test', 'own.test', '*.shop.test", toWeb) +
 		annotate(httpRouteYAML(5, "shop/admin", "login.apps.test", forPath("/admin")+toWeb), officeOnly) +
-		httpRouteYAML(5, "shop/plain", plainHost+"', '"+pendingHost, forPath(acmeChallenge)+toWeb) +
+		httpRouteYAML(5, "shop/plain", plainHost+"', '"+pendingHost, forPath(acmeChallenge)+toWeb, forPath("/site")+toWeb) +
 		httpRouteYAML(5, "shop/partial", "partial.apps.test", forPath("/app")+toWeb) +
 		ingressYAML(5, "shop", "site", "ingress.apps.test", rootToWeb+", tls: [{hosts: [ingress.apps.test], secretName: tls}]}")
 	var domain []string
