@@ -51,6 +51,8 @@ type Problem struct {
 	Value string `json:",omitempty"`
 	// Host is the contested host if the object is not served there because another namespace owns it.
 	Host string `json:"-"`
+	// IsTypo marks an invalid annotation that counts as absent. It closes nothing, but an edit that adds it can be held.
+	IsTypo bool `json:"-"`
 	// Annotation is the key, if ReasonAnnotationNotApplied is about one annotation that was not waived.
 	Annotation string `json:"-"`
 }

@@ -3,17 +3,17 @@ Outcomes:
   State: Served
 - From: Ingress shop/limits metadata.annotations
   Problems:
-  - Fix: remove the annotation
+  - Fix: correct the value
     Message: 'annotation nginx.ingress.kubernetes.io/proxy-body-size is invalid, so
       the fleet''s default applies: expected a size such as 8m'
     Reason: AnnotationNotApplied
     Value: 10MB
-  - Fix: remove the annotation
+  - Fix: correct the value
     Message: 'annotation nginx.ingress.kubernetes.io/proxy-read-timeout is invalid,
       so the fleet''s default applies: expected a positive number of seconds'
     Reason: AnnotationNotApplied
     Value: 6O
-  - Fix: remove the annotation
+  - Fix: correct the value
     Message: 'annotation nginx.ingress.kubernetes.io/proxy-request-buffering is invalid,
       so the fleet''s default applies: expected on or off'
     Reason: AnnotationNotApplied
@@ -23,12 +23,12 @@ Outcomes:
   State: Served
 - From: Ingress shop/balancing metadata.annotations
   Problems:
-  - Fix: remove the annotation
+  - Fix: correct the value
     Message: 'annotation nginx.ingress.kubernetes.io/session-cookie-samesite is invalid,
       so the fleet''s default applies: expected Strict or Lax or None'
     Reason: AnnotationNotApplied
     Value: sure
-  - Fix: remove the annotation
+  - Fix: correct the value
     Message: 'annotation nginx.ingress.kubernetes.io/upstream-hash-by is invalid,
       so the fleet''s default applies: expected $request_uri, $uri, $args, $host,
       $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME'

@@ -91,8 +91,8 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 	return err
 }
 
-// mistakenEdits describes the edits of working Ingresses that close a path. The controller may hold them, which depends on
-// their earlier revisions (see admit.Breakage). Those are stored in a Secret, so a preview cannot tell.
+// mistakenEdits describes the edits of working Ingresses that close a path or have a typo. The controller may hold them, which
+// depends on their earlier revisions (see admit.Breakage). Those are stored in a Secret, so a preview cannot tell.
 func (r *run) mistakenEdits(pending *rendering) (lines []string) {
 	served := routes.OutcomesOf(r.served)
 	stored := routes.OutcomesOf(r.rendered)
@@ -116,7 +116,7 @@ func (r *run) mistakenEdits(pending *rendering) (lines []string) {
 	}
 
 	for _, p := range pending.Problems {
-		if edited.Has(p.Object) && p.Effect == model.Closed {
+		if edited.Has(p.Object) && (p.Effect == model.Closed || p.IsTypo) {
 			lines = append(lines, fmt.Sprintf("%s: %s", p.Object, p.Text()))
 		}
 	}
