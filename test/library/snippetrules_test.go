@@ -45,7 +45,7 @@ func TestIngressLibrary_SnippetRules(t *testing.T) {
 	s.expect(t, map[string]string{
 		"a/": "a /", "a/X": "a /X", "a/x": "403", "a/xy": "403", "a//%78/": "403", "a/x/..;/y": "400", "a/o?q": "301 http://a/n",
 		"a/x/open": "a2 /x/open", "a/x/opened": "403", "a/x/OPEN": "403", "a/x/open;a": "400", "a/x/open/.env": "404",
-		"a/i.PHP": "410", "a/i;.php": "400", "a/i.php%0a": "400", "a/.well-known/acme-challenge/t": "acme /.well-known/acme-challenge/t",
+		"a/i.PHP": "410", "a/i;.php": "400", "a/i.php%0a": "400", "a/.well-known/acme-challenge/t": "a /.well-known/acme-challenge/t",
 		"b/old/a%20b?q": "b /a%20b?q", "b/old/own": "b2 /old/own", "b/d?q": "302 http://b/d/?q", "b/t": "b /t",
 		"b/old/admin": "403", "b/old/r": "403", "b/admin/r": "403", "b/admin": "403",
 		"c/": "c /", "c/unlisted": "403", "c/denied": "403", "shared/s": "s /s", "shared/x?q": "301 https://new.test/x?q",
@@ -210,7 +210,7 @@ func TestIngressLibrary_ConfigurationSnippetAppliesToHostWithoutPaths(t *testing
 	s.objects += strings.Replace(hostOnlyYAML("shared", inLocation(everything)), "namespace: shop", "namespace: tenant", 1)
 	s.expect(t, map[string]string{
 		"all/x?q": "302 https://new.test/x?q", "some/old": "301 https://new.test/", "some/x": "404", "gone/": "410", "forwards/a": "404", "denied/": "403",
-		"paths/x": "302 https://new.test/x", "paths/own": "own /own", "paths/admin": "403", "paths" + someChallenge: "acme " + someChallenge,
+		"paths/x": "302 https://new.test/x", "paths/own": "own /own", "paths/admin": "403", "paths" + someChallenge: "paths " + someChallenge,
 		"root/x": "whole /x", "regex/a/b": "expression /a/b", "regex/b": "302 https://new.test/b",
 		"shared/o": "owner /o", "shared/x": "404", "shared" + someChallenge: "404",
 	})

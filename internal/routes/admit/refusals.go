@@ -3,6 +3,8 @@ package admit
 import (
 	"cmp"
 	"maps"
+	"slices"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -46,13 +48,26 @@ func claimsOf(members []*Member) []claim {
 	return all
 }
 
+// challengesOf returns the served rules that have only challenges. They claim nothing, but their refusals last too.
+// Otherwise a stranger's solver would wait until the host's owner reinstalls its site, and then obtain a certificate.
+func challengesOf(members []*Member) (all []claim) {
+	for _, m := range members {
+		for _, rule := range m.Challenges {
+			if m.Served && rule.Claim() != "" {
+				all = append(all, claim{Rule: rule, member: m, isRendered: true})
+			}
+		}
+	}
+	return all
+}
+
 func (c claim) namespace() string { return c.Claimant(c.member.Namespace) }
 
 func (c claim) bid() bid { return bidOf(c.namespace(), c.Site) }
 
-// canGain is false for the claims that only accompany a site, such as an ACME solver or an error page.
+// canGain is false for the claims that only accompany a site, such as an error page.
 func (c claim) canGain() bool {
-	return c.isRendered && !c.isAlias && !c.KeepsOnly && !c.member.IsACMEChallenge()
+	return c.isRendered && !c.isAlias && !c.KeepsOnly
 }
 
 func (m *Member) attemptAt(host string) model.Attempt {
@@ -142,19 +157,23 @@ func (h *Hosts) onlyOperatorRemoves(obstacle string, c claim) bool {
 	return obstacle == c.Claim() || isBelow && h.namesExclusiveWildcard(c) && !h.isArranged(obstacle)
 }
 
-// refusals returns model.Owners.Refused, given the owners of this output.
+// refusals returns model.Owners.Refused, given the index of the owners of this output.
 //
 // The entry of a rendered rule is part of its parse.Cost. Pending revisions are not charged, so the limits of their
 // reserved hosts apply to their new entries.
-func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[model.Attempt]string {
+func (h *Hosts) refusals(members []*Member, wildcards wildcardIndex) map[model.Attempt]string {
 	const entryBytes = 32
 	refused := map[model.Attempt]string{}
+	departing := sync.OnceValue(func() departures { return h.indexDepartures(members) })
 	pendingBytes := 0
 	bytesByNamespace := map[string]int{}
-	for _, c := range h.claims {
+	for _, c := range slices.Concat(h.claims, challengesOf(members)) {
 		host := c.Claim()
 		name := h.obstacle(c.namespace(), c.Site)
-		if owner := owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
+		if c.ListsOnlyChallenges {
+			name = cmp.Or(h.barredChallenges[c.member.attemptAt(host)], name)
+		}
+		if owner := wildcards.owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
 			name = host
 		}
 		if name == "" || c.KeepsOnly {
@@ -162,6 +181,9 @@ func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[m
 		}
 
 		earlier := h.earlierObstacle(c.member, host)
+		if earlier == "" && wildcards.awaitsDeparture(c, name, departing()) {
+			continue // an earlier refusal stays, because it may be for an object that is being reinstalled
+		}
 		if name != host && h.onlyOperatorRemoves(earlier, c) {
 			name = earlier
 		}
