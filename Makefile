@@ -102,7 +102,7 @@ clean: ## Stop the local demo, and delete bin/ and _output/.
 ##@ Test. LEVEL=quick, pull-request or nightly sets how thorough the tests are.
 
 # go test starts packages in the order of its arguments.
-SLOWEST_PACKAGES := ./pkg/controller ./test/library ./internal/proxy/agent/server ./internal/apiserver ./test/simulation
+SLOWEST_PACKAGES := ./test/library ./pkg/controller ./test/controller/... ./internal/proxy/agent/server ./internal/apiserver ./test/simulation
 WITHOUT_NOISE := 2>&1 | hack/build/summarize-downloads.sh | grep --line-buffered -vF '[no test files]'
 
 .PHONY: test-unit
