@@ -16,9 +16,9 @@ TESTFLAGS ?=
 # test/framework/effort. The default depends on the target.
 LEVEL := nightly
 test test-unit test-race: LEVEL := quick
-sim mutants fuzz tenants: LEVEL := pull-request
+ci-extra sim mutants fuzz tenants: LEVEL := pull-request
 $(if $(filter quick pull-request nightly,$(LEVEL)),,$(error LEVEL is "$(LEVEL)"; set it to quick, pull-request or nightly))
-SHORT = $(if $(filter quick,$(LEVEL)),-short)
+SHORT_FLAG = $(if $(filter quick,$(LEVEL)),-short)
 IS_NIGHTLY = $(filter nightly,$(LEVEL))
 export HOLDFAST_TEST_LEVEL = $(LEVEL)
 CONTEXT ?=
@@ -111,7 +111,7 @@ test-unit: ## Run the tests that need no cluster, with the pinned HAProxy 3.4. L
 	@PATH="$(BIN):$$PATH" "$${HOLDFAST_TEST_HAPROXY:-haproxy}" -cc 'version_atleast(3.4)' &>/dev/null || \
 		hack/test/skip.sh "the tests that run HAProxy" "HAProxy 3.4 is not installed"
 	@echo "test: unit tests (the first build takes several minutes)"
-	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(SHORT) $(SLOWEST_PACKAGES) ./... $(WITHOUT_NOISE)
+	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(SHORT_FLAG) $(SLOWEST_PACKAGES) ./... $(WITHOUT_NOISE)
 	$(if $(IS_NIGHTLY),$(GO) test -p $(JOBS) $(GOTESTFLAGS) -run NONE -bench . -benchtime 1x ./...)
 
 # One thread avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
@@ -119,9 +119,9 @@ test-unit: ## Run the tests that need no cluster, with the pinned HAProxy 3.4. L
 RACE = CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 -parallel 4 $(GOTESTFLAGS)
 
 .PHONY: test-race
-test-race: haproxy ## Run the quick unit tests with the race detector. LEVEL=nightly adds the long tests of the controller.
+test-race: haproxy ## Run the quick unit tests with the race detector. LEVEL=nightly adds the long tests of the controller, the API server and the agent.
 	@$(RACE) -short $(SLOWEST_PACKAGES) ./... $(WITHOUT_NOISE)
-	$(if $(IS_NIGHTLY),@$(RACE) -timeout 4h ./pkg/controller/... $(WITHOUT_NOISE))
+	$(if $(IS_NIGHTLY),@HOLDFAST_TEST_LEVEL=pull-request $(RACE) -timeout 4h ./pkg/controller/... ./internal/apiserver/... ./internal/proxy/... $(WITHOUT_NOISE))
 
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
 # The tests with a cluster mostly wait, so they run beside those that compute. Above the level quick, the unit tests run
@@ -129,21 +129,21 @@ test-race: haproxy ## Run the quick unit tests with the race detector. LEVEL=nig
 CLUSTER_LANE := 'test-integration,SUITE=acceptance,LEVEL=quick test-integration,SUITE=aggregation,LEVEL=quick'
 
 .PHONY: test
-test: check-system ## Also run the tests of ADR-0033 and of the views in a cluster. [LANES=1]
+test: check-system ## Also run the tests of ADR-0033 and of the views in a cluster. [LEVEL=pull-request] [LANES=1]
 	@hack/setup/install-deps.sh test
-	@MAKE='$(MAKE)' hack/test/test.sh $(if $(SHORT),build-all $(CLUSTER_LANE) test-unit,'build-all test-unit' $(CLUSTER_LANE) sim)
+	@MAKE='$(MAKE)' hack/test/test.sh $(if $(SHORT_FLAG),build-all $(CLUSTER_LANE) test-unit,'build-all test-unit' $(CLUSTER_LANE) sim)
 
 .PHONY: ci-extra
 ci-extra: # The stages that .ci/run adds to "make test".
-	@MAKE='$(MAKE)' hack/test/test.sh 'deps verify lint build-all helm outages test-integration,SUITE=acceptance,TESTFLAGS=-strict' \
+	@MAKE='$(MAKE)' MAKEFLAGS="$$MAKEFLAGS LEVEL=$(LEVEL)" hack/test/test.sh 'deps verify lint build-all helm outages test-integration,SUITE=acceptance,TESTFLAGS=-strict' \
 		'test-integration,SUITE=conformance test-integration,SUITE=aggregation gateway-conformance' 'test-integration,SUITE=demo test-release'
 
 # At most two lanes run a cluster, because more of them starve each other on two cores.
 .PHONY: test-all
 test-all: check-system ## Also run all outages and integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test/test.sh \
-		'deps build-all helm definitions etcd-tools test-unit,LEVEL=pull-request lint-all' \
-		'test-cluster e2e,LEVEL=quick,OPTIONAL=1 outages' 'test-integration gateway-conformance test-neighbors' 'test-race test-release,LEVEL=pull-request tenants sim'
+		'deps build-all helm definitions etcd-tools test-unit,LEVEL=pull-request lint-all test-integration' \
+		'test-cluster e2e,LEVEL=quick,OPTIONAL=1 outages' 'gateway-conformance test-neighbors' 'test-race test-release,LEVEL=pull-request tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-release test-integration outages gateway-conformance: export GOGC := 400

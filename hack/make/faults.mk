@@ -2,8 +2,7 @@
 
 # Each night runs different schedules.
 SCHEDULES ?= $(if $(IS_NIGHTLY),20000,500)
-SEED ?= 1
-sim: SEED = $(if $(IS_NIGHTLY),$(shell date -u +%Y%m%d)00000,1)
+SEED ?= $(if $(and $(filter sim,$@),$(IS_NIGHTLY)),$(shell date -u +%Y%m%d)00000,1)
 # One core runs 130 to 180 schedules per minute.
 SIMULATE = nice $(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout $$(( 50 + $(SCHEDULES) / 100 ))m
 

@@ -8,9 +8,8 @@
 // Run them with "make test-integration SUITE=acceptance". The test binary starts a development cluster and then
 // re-executes itself inside the cluster's network, where pod addresses are reachable.
 //
-// The tests run in the default mode, or with spec.recovery.strict if the -strict flag is set ("make
-// acceptance STRICT=1"). In both modes they block rendering with a critical HTTP resource that has
-// "retain: false".
+// The tests run in the default mode, or with spec.recovery.strict if you add TESTFLAGS=-strict.
+// In both modes they block rendering with a critical HTTP resource that has "retain: false".
 //
 // Further tests cover behavior that ADR-0033 mentions without naming a test: every kind of render
 // failure under load, every reason for which recovery refuses to start pods, an outage without a

@@ -25,8 +25,8 @@ var (
 	upgradeFrom = flag.String("upgrade-from", "", "checkout of the previous release; see make test-upgrade")
 )
 
-// isModeKnown is true once a test has run for -mode.
-var isModeKnown bool
+// hasRunScenario is true once a scenario has started. A run that selects none fails.
+var hasRunScenario bool
 
 // requireMode skips the test unless -mode selects it. Each mode gets a new cluster, because its tests install Holdfast.
 func requireMode(t *testing.T, name string) {
@@ -34,7 +34,6 @@ func requireMode(t *testing.T, name string) {
 	if *mode != name {
 		t.Skip("runs with -mode=" + name)
 	}
-	isModeKnown = true
 }
 
 // requireOwnCluster skips the test in an existing cluster, whose pods cannot reach this process or run other builds.
@@ -48,8 +47,8 @@ func requireOwnCluster(t *testing.T) {
 func TestMain(m *testing.M) {
 	run := func() int {
 		code := m.Run()
-		if !isModeKnown {
-			fmt.Fprintf(os.Stderr, "no test has run with -mode=%s; test/integration/outages/doc.go lists the modes\n", *mode)
+		if code == 0 && !hasRunScenario {
+			fmt.Fprintf(os.Stderr, "no scenario has run with -mode=%s; check RUN, LEVEL, and the modes in test/integration/outages/doc.go\n", *mode)
 			return 1
 		}
 		return code

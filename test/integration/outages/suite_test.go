@@ -164,6 +164,7 @@ func (s *suite) newApplication(t *testing.T, namespace, name string) *applicatio
 // run runs one scenario as a subtest. play causes the outage and returns the repair.
 func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func())) {
 	t.Run(name, func(t *testing.T) {
+		hasRunScenario = true
 		row := result{name: name}
 		sc := &scenario{suite: s, t: t, traffic: &traffic{client: s.client}}
 		t.Cleanup(func() {
