@@ -27,7 +27,7 @@ func SeparateChallenges(served model.Owners, rendered, waiting, held []*parse.De
 		for at, d := range group {
 			group[at] = d.WithChallengesApart(func(rule parse.Rule) bool {
 				isOwned := served.Hosts[rule.Site.Host] == model.IngressesOf(d.Namespace)
-				return isOwned && rule.ServesWithoutPaths() && names().addUnlessExplained(d, rule.Site.Host)
+				return isOwned && rule.ServesWithoutPaths() && names().addUnlessExplained(d, rule)
 			})
 		}
 	}
@@ -59,11 +59,14 @@ func (n siteNames) add(d *parse.Declaration, host string) {
 	}
 }
 
-// addUnlessExplained adds the host and returns true, unless it only redirects, or d is the solver of another object's site.
-func (n siteNames) addUnlessExplained(d *parse.Declaration, host string) bool {
+// addUnlessExplained adds the rule's host and returns true, unless it only redirects, or d is the solver of another object's
+// site. If an object with other rules may protect the whole host, the doubt is resolved in favor of that protection.
+func (n siteNames) addUnlessExplained(d *parse.Declaration, rule parse.Rule) bool {
+	host := rule.Site.Host
+	mayProtectHost := !d.IsSolver && (len(rule.Snippets) > 0 || d.HostSources != "" || d.Client != nil || d.ClosesHosts)
 	key := namespaceHost{d.Namespace, host}
 	onlyRedirects := len(n.rules[key]) == 0 && n.aliases.Has(key)
-	isSolver := len(n.rules[key]) > 0 && !slices.Contains(n.rules[key], d.Object) && d.IsSolver
+	isSolver := len(n.rules[key]) > 0 && !slices.Contains(n.rules[key], d.Object) && !mayProtectHost
 	if onlyRedirects || isSolver {
 		return false
 	}

@@ -32,6 +32,9 @@ func (d *Declaration) WithChallengesApart(isSite func(Rule) bool) *Declaration {
 	out := *d
 	out.Rules = nil
 	for _, rule := range d.Rules {
+		if rule.Implicit && len(out.Rules) > 0 {
+			continue // it is the last rule, and the default backend is for the hosts of the others
+		}
 		if !rule.ListsOnlyChallenges || isSite(rule) {
 			out.Rules = append(out.Rules, rule)
 			continue
