@@ -27,10 +27,17 @@ func SeparateChallenges(served model.Owners, rendered, waiting, held []*parse.De
 		for at, d := range group {
 			group[at] = d.WithChallengesApart(func(rule parse.Rule) bool {
 				isOwned := served.Hosts[rule.Site.Host] == model.IngressesOf(d.Namespace)
-				return isOwned && rule.ServesWithoutPaths() && names().addUnlessExplained(d, rule)
+				return isOwned && (rule.ServesWithoutPaths() || protectsHost(d, rule)) && names().addUnlessExplained(d, rule)
 			})
 		}
 	}
+}
+
+// protectsHost reports whether a rule may protect all paths of its host, including those of other objects. An object
+// that was created with only challenges has never done so.
+func protectsHost(d *parse.Declaration, rule parse.Rule) bool {
+	isNewSolver := d.IsSolver && d.Generation <= 1
+	return !isNewSolver && (len(rule.Snippets) > 0 || d.HostSources != "" || d.Client != nil || d.ClosesHosts)
 }
 
 // siteNames has the hosts that the namespaces serve with rules of Ingresses, and with redirects from or to "www.".
@@ -60,13 +67,12 @@ func (n siteNames) add(d *parse.Declaration, host string) {
 }
 
 // addUnlessExplained adds the rule's host and returns true, unless it only redirects, or d is the solver of another object's
-// site. If an object with other rules may protect the whole host, the doubt is resolved in favor of that protection.
+// site. If d may protect the whole host, the doubt is resolved in favor of that protection.
 func (n siteNames) addUnlessExplained(d *parse.Declaration, rule parse.Rule) bool {
 	host := rule.Site.Host
-	mayProtectHost := !d.IsSolver && (len(rule.Snippets) > 0 || d.HostSources != "" || d.Client != nil || d.ClosesHosts)
 	key := namespaceHost{d.Namespace, host}
 	onlyRedirects := len(n.rules[key]) == 0 && n.aliases.Has(key)
-	isSolver := len(n.rules[key]) > 0 && !slices.Contains(n.rules[key], d.Object) && !mayProtectHost
+	isSolver := len(n.rules[key]) > 0 && !slices.Contains(n.rules[key], d.Object) && !protectsHost(d, rule)
 	if onlyRedirects || isSolver {
 		return false
 	}

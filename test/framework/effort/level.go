@@ -17,7 +17,7 @@ const (
 	Quick Level = iota
 	// PullRequest is the level of .ci/run, and of a plain "go test".
 	PullRequest
-	// Nightly is the level of "make test-all" and "make nightly".
+	// Nightly is the default level of most make targets with a cluster.
 	Nightly
 )
 
