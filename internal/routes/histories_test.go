@@ -87,6 +87,36 @@ func TestUpgrade_KeepsOwnersOfOverlappingNames(t *testing.T) {
 	}
 }
 
+// An output without the field Pathless has served every rule as a site, including those that have only a challenge.
+func TestUpgrade_KeepsProtectionOfRuleWithChallenge(t *testing.T) {
+	const (
+		ingress   = "{kind: Ingress, metadata: {namespace: t, %s}, spec: {rules: [{host: %s, http: {paths: [{path: %s}]}}]}}"
+		challenge = "/.well-known/acme-challenge/token"
+	)
+	documents := []string{
+		fmt.Sprintf(ingress, "name: app", "a.test", "/"),
+		fmt.Sprintf(ingress, "name: holder, annotations: {nginx.ingress.kubernetes.io/server-snippet: 'location /admin { deny all; }'}", "a.test", challenge),
+		fmt.Sprintf(ingress, "name: solver", "b.test", challenge),
+	}
+
+	outcomes := []byte(`{"MinReaderVersion": 4, "Classes": null, "Hosts": {"t": ["a.test", "b.test"]}}`)
+	for render := range 2 {
+		in, options := decodeInput(t, documents)
+		addWebServices(in)
+		stored, _ := recordedOwners(outcomes)
+		in.Owners = model.Owners{}.With(stored)
+
+		result := decide(t, in, options)
+		if description := describeResult(t, in, result); !strings.Contains(description, "a.test /admin (snippet) of Ingress t/holder -> closed") {
+			t.Errorf("render %d opens /admin:\n%s", render+1, description)
+		}
+		if owner := result.Owners.Hosts["b.test"]; !owner.IsZero() {
+			t.Errorf("render %d: the solver's host belongs to %v, want nobody", render+1, owner)
+		}
+		outcomes = EncodeOutcomes(result, StoredTemplate{})
+	}
+}
+
 // documentsOf expands one line of a history. An object keeps its name if its host is edited.
 func documentsOf(t *testing.T, objects string) (documents []string) {
 	const (

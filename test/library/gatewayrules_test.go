@@ -221,7 +221,8 @@ func TestGateway_RewriteIsNotExemptFromDefaults(t *testing.T) {
 	p, base := startGatewayPod(t, "defaults: {exemptPaths: [/open, "+hostB+"/], locked: [allowlist-source-range], annotations: {"+officeOnly+"}}")
 	p.deploy(base + httpRouteYAML(2, "shop/a", hostA, forPath("/open")+toWeb, forPath("/open/all")+replacePrefix("/")+toWeb, forPath(challenge)+replacePrefix("/admin")+toWeb,
 		forPath("/open/old")+"filters: [{type: RequestRedirect, requestRedirect: {path: {type: ReplaceFullPath, replaceFullPath: /open}}}]"))
-	p.expectStatuses(map[string]int{"/open": 200, "/open/all/admin": 403, challenge: 403, "/open/old": 302})
+	p.expectStatuses(map[string]int{"/open": 200, "/open/all/admin": 403, "/open/old": 302})
+	p.expect(authCase{name: "a challenge is not rewritten", host: hostA, path: challenge, status: 200, has: []string{challenge + ">"}, lacks: []string{"/admin"}})
 }
 
 func TestGateway_RedirectToHTTPSAsksForNoPassword(t *testing.T) {

@@ -119,10 +119,49 @@ func TestRenewal_ChallengeSkipsTrafficSettings(t *testing.T) {
 	f.apply(withAnnotations(editedInPlace, "allowlist-source-range: 192.0.2.1"), "e.test"+challengePath+" 403")
 
 	// The rule had no paths before the challenge.
+	pathless := "---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: t, name: solver, " +
+		"annotations: {nginx.ingress.kubernetes.io/" + redirect + "}}, spec: {ingressClassName: holdfast, rules: [{host: e.test}]}}\n"
+	f.apply(pathless, "e.test/ 301")
 	f.apply(withAnnotations(solverYAML("t", "e.test", "Exact"), redirect), "e.test/ 301", "e.test"+challengePath+" t")
 
 	wider := ingressYAML(1, "t", "site", "e.test", pathToWeb("/.well-known/acme-challenge")+"}")
 	f.apply(withAnnotations(wider, redirect), "e.test"+challengePath+" 301")
+}
+
+func TestRenewal_ChallengeSkipsFilters(t *testing.T) {
+	f := startLivingFleet(t, withGatewayAPI(t))
+	const (
+		matches  = "matches: [{path: {type: Exact, value: " + challengePath + "}}, {path: {type: Exact, value: /app}}], "
+		header   = "filters: [{type: ResponseHeaderModifier, responseHeaderModifier: {set: [{name: X-App, value: shop}]}}], "
+		redirect = "filters: [{type: RequestRedirect, requestRedirect: {hostname: acme.test}}]"
+		unknown  = "filters: [{type: ExtensionRef, extensionRef: {group: x.test, kind: Login, name: login}}], "
+	)
+	f.apply(httpRouteYAML(1, "t/site", "e.test", matches+header+toWeb), "e.test"+challengePath+" t")
+	for path, want := range map[string]string{"/app": "shop", challengePath: ""} {
+		if got := f.request("GET", "e.test", path).header.Get("X-App"); got != want {
+			t.Errorf("%s gets the header X-App %q, want %q", path, got, want)
+		}
+	}
+
+	// A redirect has no backend that could answer instead, and an unknown filter may be a protection.
+	f.apply(httpRouteYAML(1, "t/site", "e.test", matches+redirect), "e.test"+challengePath+" 302")
+	f.apply(httpRouteYAML(1, "t/site", "e.test", matches+unknown+toWeb), "e.test"+challengePath+" 500")
+}
+
+// cert-manager omits the hostnames for an IP address.
+func TestRenewal_RouteWithoutHostnames(t *testing.T) {
+	solver := routeSolverYAML("u", "")
+	sites := httpRouteYAML(2, "u/site", "u.test", "matches: [{path: {value: /app}}], "+toWeb) + httpRouteYAML(2, "t/site", "t.test", toWeb)
+
+	f := startLivingFleet(t, withGatewayAPI(t))
+	out := f.apply(solver, "192.0.2.1"+challengePath+" u", "192.0.2.1/ 404")
+	if state := fmt.Sprint(settledView(t, out, "u/httproute:solver").State); state != "Served" {
+		t.Errorf("the solver is %s, want Served", state)
+	}
+	f.apply(solver+siteYAML(2, "t", "t.test"), "t.test"+challengePath+" t")
+
+	f = startLivingFleet(t, withGatewayAPI(t, "traffic: {defaultBackend: {namespace: edge, service: web, port: 80}}"))
+	f.apply(solver+sites, "u.test"+challengePath+" u", "t.test"+challengePath+" t", "new.test/ edge")
 }
 
 // deletedOn marks an object as one that was deleted on a day of January 2026, and still has a finalizer.

@@ -15,70 +15,62 @@ import (
 // This file handles the rules that have only ACME challenges. They are admitted after all owners are known, so they
 // change neither an owner nor the routes that get a host's other requests.
 
+// maxPendingPathless bounds the entries of model.Owners.Pathless for pending revisions, which are not charged for capacity.
+const maxPendingPathless, maxNamespacePendingPathless = 512, 64
+
 // SeparateChallenges replaces each declaration with the result of its WithChallengesApart.
 //
-// Suppose that an Ingress redirects a whole host with a rule that has no paths, and cert-manager edits it in place. That
-// rule now looks like one that was added for a challenge. It stays a site because its namespace has the host in the
-// served output, and no other object explains why.
-func SeparateChallenges(served model.Owners, rendered, waiting, held []*parse.Declaration) {
-	asParsed := slices.Clone(rendered)
-	names := sync.OnceValue(func() siteNames { return siteNamesOf(asParsed) })
-	for _, group := range [][]*parse.Declaration{rendered, waiting, held} {
+// A rule that has only challenges is a site if its Ingress had that rule without paths in the served output. For example,
+// such a rule redirects a whole host, and cert-manager edits it in place. It then looks like a rule that was added for the
+// challenge, which must not get the redirect.
+func SeparateChallenges(served model.Owners, groups ...[]*parse.Declaration) {
+	for _, group := range groups {
 		for at, d := range group {
-			group[at] = d.WithChallengesApart(func(rule parse.Rule) bool {
-				isOwned := served.Hosts[rule.Site.Host] == model.IngressesOf(d.Namespace)
-				return isOwned && (rule.ServesWithoutPaths() || protectsHost(d, rule)) && names().addUnlessExplained(d, rule)
-			})
+			group[at] = d.WithChallengesApart(func(rule parse.Rule) bool { return wasSite(served, d, rule) })
 		}
 	}
 }
 
-// protectsHost reports whether a rule may protect all paths of its host, including those of other objects. An object
-// that was created with only challenges has never done so.
-func protectsHost(d *parse.Declaration, rule parse.Rule) bool {
-	isNewSolver := d.IsSolver && d.Generation <= 1
-	return !isNewSolver && (len(rule.Snippets) > 0 || d.HostSources != "" || d.Client != nil || d.ClosesHosts)
+func wasSite(served model.Owners, d *parse.Declaration, rule parse.Rule) bool {
+	if served.Pathless != nil {
+		return served.Pathless.Has(pathlessEntry(d, rule))
+	}
+
+	// In an output without that record, every rule was a site. It remains one unless it is a plain solver's.
+	isOwned := d.Kind == model.KindIngress && served.Hosts[rule.Site.Host] == model.IngressesOf(d.Namespace)
+	return isOwned && (!d.IsACMEChallenge() || d.Protects())
 }
 
-// siteNames has the hosts that the namespaces serve with rules of Ingresses, and with redirects from or to "www.".
-type siteNames struct {
-	rules   map[namespaceHost][]model.Object
-	aliases sets.Set[namespaceHost]
+// pathlessEntry omits the UID, so that an Ingress keeps its sites if it is replaced with a copy.
+func pathlessEntry(d *parse.Declaration, rule parse.Rule) string {
+	return model.Digest(d.Object.String(), rule.Site.Host)
 }
 
-func siteNamesOf(rendered []*parse.Declaration) siteNames {
-	names := siteNames{rules: map[namespaceHost][]model.Object{}, aliases: sets.New[namespaceHost]()}
-	for _, d := range rendered {
-		for _, rule := range d.Rules {
-			if !rule.ListsOnlyChallenges && !d.Canary {
-				names.add(d, rule.Site.Host)
+// pathlessSites returns model.Owners.Pathless. It includes pending revisions, because their rules can close a host.
+func pathlessSites(members []*Member) sets.Set[string] {
+	all := sets.New[string]()
+	pending := sets.New[string]()
+	pendingByNamespace := map[string]int{}
+	for _, m := range members {
+		if m.Kind != model.KindIngress {
+			continue
+		}
+
+		for _, rule := range m.Rules {
+			if m.Served && rule.IsPathless() && !rule.Implicit {
+				all.Insert(pathlessEntry(m.Declaration, rule))
+			}
+		}
+
+		for _, rule := range m.pendingRules() {
+			fits := len(pending) < maxPendingPathless && pendingByNamespace[m.Namespace] < maxNamespacePendingPathless
+			if fits && rule.IsPathless() && !rule.Implicit {
+				pending.Insert(pathlessEntry(m.Pending, rule))
+				pendingByNamespace[m.Namespace]++
 			}
 		}
 	}
-	return names
-}
-
-func (n siteNames) add(d *parse.Declaration, host string) {
-	key := namespaceHost{d.Namespace, host}
-	n.rules[key] = append(n.rules[key], d.Object)
-	if d.RedirectsWWW {
-		n.aliases.Insert(namespaceHost{d.Namespace, wwwAliasOf(host)})
-	}
-}
-
-// addUnlessExplained adds the rule's host and returns true, unless it only redirects, or d is the solver of another object's
-// site. If d may protect the whole host, the doubt is resolved in favor of that protection.
-func (n siteNames) addUnlessExplained(d *parse.Declaration, rule parse.Rule) bool {
-	host := rule.Site.Host
-	key := namespaceHost{d.Namespace, host}
-	onlyRedirects := len(n.rules[key]) == 0 && n.aliases.Has(key)
-	isSolver := len(n.rules[key]) > 0 && !slices.Contains(n.rules[key], d.Object) && !protectsHost(d, rule)
-	if onlyRedirects || isSolver {
-		return false
-	}
-
-	n.add(d, host)
-	return true
+	return all.Union(pending)
 }
 
 // admitChallenges admits the challenges whose namespace could have an ordinary path on their host now.
@@ -91,13 +83,16 @@ func (h *Hosts) admitChallenges(members []*Member, problems model.Problems) {
 
 		for _, rule := range m.Challenges {
 			before := len(m.Admitted)
-			switch host := rule.Site.Host; {
-			case strings.HasPrefix(host, "*") && h.Site(rule.Site) == nil:
+			host := rule.Site.Host
+			namesWildcard := strings.HasPrefix(host, "*") && rule.Site.Hostname != model.AnyHost
+			switch {
+			case rule.Site.IsZero():
+			case namesWildcard && h.Site(rule.Site) == nil:
 				problems.Report(rule.From, model.ReasonHostMissing, "an ACME challenge is for one host, and not for %s; name that host", host)
-			case strings.HasPrefix(host, "*"), h.ownerByRule(host).Namespace != "":
-				h.admitOrReport(m, rule, problems)
-			case host != "":
-				h.admitOnUnownedHost(m, rule, wildcards(), problems)
+			case h.isUnowned(host):
+				h.admitOnUnownedHost(claim{Rule: rule, member: m}, wildcards(), problems)
+			case h.checkHost(m, rule, h.MayUse(m.Namespace, rule.Site), problems):
+				h.admitRule(m, rule, problems)
 			}
 
 			for _, draft := range m.Admitted[before:] {
@@ -107,39 +102,44 @@ func (h *Hosts) admitChallenges(members []*Member, problems model.Problems) {
 	}
 }
 
-// admitOnUnownedHost admits the challenges for a host that no namespace names, or reports why not.
-func (h *Hosts) admitOnUnownedHost(m *Member, rule parse.Rule, wildcards wildcardIndex, problems model.Problems) {
-	site := rule.Site
-	c := claim{Rule: rule, member: m}
-	if h.competes(c) {
-		if wildcard := wildcards.above(c.bid()); wildcard != "" {
-			h.barredChallenges[m.attemptAt(site.Host)] = wildcard
-			problems.Add(overlapProblem(rule.From, site.Host, describe(wildcard, wildcards.owners[wildcard])))
-			return
-		}
-		if name := h.earlierObstacleOfNamespace(c, wildcards); name != "" {
-			h.barredChallenges[m.attemptAt(site.Host)] = name
-			problems.Add(refusalProblem(rule.From, site.Host))
-			return
-		}
-	}
+// isUnowned reports whether a namespace could own a host, but none names it.
+func (h *Hosts) isUnowned(host string) bool {
+	return host != model.AnyHost && h.ownerByRule(host).Namespace == ""
+}
 
-	isThroughTenantListener := rule.Tenant != ""
-	isOfOtherKind := !site.IsTable() && h.ownerByRule(site.Host) == model.AnyRoutes
-	isStrangerToTenant := c.namespace() != m.Namespace && !h.isGuest(m.Namespace, site)
-	assigned := cmp.Or(h.assignedOwner(site.Host), m.Namespace)
-	isReserved := h.options.IsShared(site.Host) && assigned != m.Namespace && h.GatewayNamespaceOf(site) != m.Namespace
-	switch {
-	case isThroughTenantListener && !h.isListening(rule.Tenant, site):
-		problems.Add(h.takenFromListener(rule))
-	case isOfOtherKind, isStrangerToTenant, isReserved, !h.mayOwn(c.namespace(), site):
-		problems.Add(h.Taken(rule.From, site))
-	default:
+// admitOnUnownedHost admits the challenges for a host that no namespace names, or reports why not.
+func (h *Hosts) admitOnUnownedHost(c claim, wildcards wildcardIndex, problems model.Problems) {
+	m := c.member
+	switch name := h.obstacleOfChallenge(c, wildcards); {
+	case name != "" && name == wildcards.above(c.bid()):
+		problems.Add(h.overlapProblem(c.From, c.Site.Host, describe(name, wildcards.owners[name])))
+	case name != "":
+		problems.Add(refusalProblem(c.From, c.Site.Host))
+	case h.checkHost(m, c.Rule, h.couldGain(c), problems):
 		m.HasHost = true
-		for at := range rule.Drafts {
-			m.Admitted = append(m.Admitted, &rule.Drafts[at])
+		for at := range c.Drafts {
+			m.Admitted = append(m.Admitted, &c.Drafts[at])
 		}
 	}
+}
+
+// couldGain is MayUse for a challenge on an unowned host. It does not consider the result of obstacleOfChallenge.
+func (h *Hosts) couldGain(c claim) bool {
+	namespace := c.member.Namespace
+	site := c.Site
+	isOfOtherKind := !site.IsTable() && h.ownerByRule(site.Host) == model.AnyRoutes
+	isStrangerToTenant := c.namespace() != namespace && !h.isGuest(namespace, site)
+	assigned := cmp.Or(h.assignedOwner(site.Host), namespace)
+	isReserved := h.options.IsShared(site.Host) && assigned != namespace && h.GatewayNamespaceOf(site) != namespace
+	return !isOfOtherKind && !isStrangerToTenant && !isReserved && h.mayOwn(c.namespace(), site)
+}
+
+// obstacleOfChallenge returns the name that keeps an object from answering the challenges of an unowned host, or "".
+func (h *Hosts) obstacleOfChallenge(c claim, wildcards wildcardIndex) string {
+	if !h.isUnowned(c.Site.Host) || !h.competes(c) {
+		return ""
+	}
+	return cmp.Or(wildcards.above(c.bid()), h.earlierObstacleOfNamespace(c, wildcards))
 }
 
 // earlierObstacleOfNamespace returns the name for which a challenge's object or namespace was refused its host, or "".

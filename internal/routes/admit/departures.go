@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
@@ -58,8 +59,35 @@ func (d departures) hadLeft(namespace, host string, newcomer *parse.Declaration)
 	return len(deletions) > 0 && !slices.ContainsFunc(deletions, stays)
 }
 
+type objectHost struct {
+	object model.Object
+	host   string
+}
+
+// findWaiting fills h.departures and h.waiting. It must follow the decision about the owners of all rules.
+func (h *Hosts) findWaiting(members []*Member) {
+	isDeleted := func(m *Member) bool { return m.deletionOf(true) != nil || m.deletionOf(false) != nil }
+	isDeletedCanary := func(d *parse.Declaration) bool { return d.Canary && d.Meta.DeletionTimestamp != nil }
+	if !slices.ContainsFunc(members, isDeleted) && !slices.ContainsFunc(h.rendered, isDeletedCanary) {
+		return // avoids the indexes
+	}
+
+	h.departures = h.indexDepartures(members)
+	h.waiting = sets.New[objectHost]()
+	wildcards := h.indexWildcards(members, h.owners(members))
+	for _, c := range slices.Concat(h.claims, challengesOf(members)) {
+		if name := h.obstacleOf(c, wildcards); name != "" && h.awaitsDeparture(c, name, wildcards) {
+			h.waiting.Insert(objectHost{c.member.Object, c.Claim()})
+		}
+	}
+}
+
 // awaitsDeparture reports whether only departing owners are in the way of a claim. obstacle is one of their names.
-func (w wildcardIndex) awaitsDeparture(c claim, obstacle string, all departures) bool {
+func (h *Hosts) awaitsDeparture(c claim, obstacle string, w wildcardIndex) bool {
+	if h.departures == nil || h.earlierObstacle(c.member, c.Claim()) != "" {
+		return false // an earlier refusal stays, because it may be for an object that is being reinstalled
+	}
+
 	names := []string{obstacle}
 	if wildcard := w.above(c.bid()); wildcard != "" {
 		names = append(names, wildcard)
@@ -72,5 +100,5 @@ func (w wildcardIndex) awaitsDeparture(c claim, obstacle string, all departures)
 	if !c.isRendered {
 		newcomer = c.member.Pending
 	}
-	return !slices.ContainsFunc(names, func(name string) bool { return !all.hadLeft(w.owners[name].Namespace, name, newcomer) })
+	return !slices.ContainsFunc(names, func(name string) bool { return !h.departures.hadLeft(w.owners[name].Namespace, name, newcomer) })
 }

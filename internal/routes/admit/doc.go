@@ -17,7 +17,8 @@
 //
 // Guests have paths on a host without owning it, and the rules 4 and 5 do not apply to them (isGuest).
 //
-// A rule that has only ACME challenges does not name its host. challenges.go admits it once the owners are known.
+// A rule that has only ACME challenges does not name its host, unless it had no paths before. challenges.go admits it once
+// the owners are known.
 //
 // # Hosts of the Gateway API
 //

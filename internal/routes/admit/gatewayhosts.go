@@ -16,7 +16,8 @@ import (
 //
 // Those are the hosts that routes claim. The hostname of a listener or an assigned wildcard is added if no Ingress gets its
 // requests, and it either has routes or must be isolated from broader ones. Of any other host, they get only the
-// requests for the challenges of routes.
+// requests for the challenges of routes. Challenges without hostnames have no such rows, so they get a wildcard only if
+// nothing else serves it.
 func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 	if !h.gateways.hasListeners() {
 		return nil
@@ -38,8 +39,9 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 
 		host := h.newGatewayHost(name, copies, problems)
 		isClaimed := h.OwnerOf(name).ByRoutes
-		hasSiteRoutes := func(table *model.TableCopy) bool { return !hasOnlyChallenges(table.Routes) }
-		servesUnclaimed := !hasHostlessIngress && slices.ContainsFunc(slices.Concat(host.Tables[model.HTTP], host.Tables[model.HTTPS]), hasSiteRoutes)
+		displacesNothing := isWildcard && len(h.sites[model.AnyHost].Routes) == 0
+		needsHost := func(table *model.TableCopy) bool { return displacesNothing || !hasOnlyChallenges(table.Routes) }
+		servesUnclaimed := !hasHostlessIngress && slices.ContainsFunc(slices.Concat(host.Tables[model.HTTP], host.Tables[model.HTTPS]), needsHost)
 		hasBroader := slices.ContainsFunc(model.Covering(name), func(broader string) bool { return hosts[broader].Host != "" })
 		if isClaimed || servesUnclaimed || hasBroader {
 			hosts[name] = host
@@ -56,7 +58,39 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 			hosts[name] = host
 		}
 	}
+
+	h.reportUnreachedChallenges(hosts, problems)
 	return slices.SortedFunc(maps.Values(hosts), func(a, b model.GatewayHost) int { return strings.Compare(a.Host, b.Host) })
+}
+
+// reportUnreachedChallenges reports the routes that have only challenges and no hostnames, if no host leads to them.
+func (h *Hosts) reportUnreachedChallenges(hosts map[string]model.GatewayHost, problems model.Problems) {
+	unreached := map[model.Object]model.Origin{}
+	for name, table := range h.tables {
+		if name.Hostname == model.AnyHost && hasOnlyChallenges(table.Routes) {
+			for _, r := range table.Routes {
+				unreached[r.From.Object] = r.From.At("spec.hostnames")
+			}
+		}
+	}
+	if len(unreached) == 0 {
+		return
+	}
+
+	for _, host := range hosts {
+		for _, table := range slices.Concat(host.Tables[model.HTTP], host.Tables[model.HTTPS]) {
+			if table.Name.Hostname == model.AnyHost {
+				for _, r := range table.Routes {
+					delete(unreached, r.From.Object)
+				}
+			}
+		}
+	}
+
+	for _, from := range unreached {
+		problems.Report(from, model.ReasonHostMissing, "a default backend or an Ingress gets the requests for the hosts that no route names, "+
+			"so this ACME challenge gets none; set hostnames")
+	}
 }
 
 func (h *Hosts) hasHostlessIngress() bool {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -20,6 +19,8 @@ type claim struct {
 	member *Member
 	// isRendered is false for a pending revision. isAlias is true for the name that redirects from or to "www.".
 	isRendered, isAlias bool
+	// isChallenge marks a result of challengesOf.
+	isChallenge bool
 }
 
 // claimsOf returns the claims of the served and the pending revisions.
@@ -54,7 +55,7 @@ func challengesOf(members []*Member) (all []claim) {
 	for _, m := range members {
 		for _, rule := range m.Challenges {
 			if m.Served && rule.Claim() != "" {
-				all = append(all, claim{Rule: rule, member: m, isRendered: true})
+				all = append(all, claim{Rule: rule, member: m, isRendered: true, isChallenge: true})
 			}
 		}
 	}
@@ -157,6 +158,20 @@ func (h *Hosts) onlyOperatorRemoves(obstacle string, c claim) bool {
 	return obstacle == c.Claim() || isBelow && h.namesExclusiveWildcard(c) && !h.isArranged(obstacle)
 }
 
+// obstacleOf returns the host or wildcard of another namespace that keeps a claim from its host now, or "".
+func (h *Hosts) obstacleOf(c claim, wildcards wildcardIndex) string {
+	host := c.Claim()
+	if owner := wildcards.owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
+		return host
+	}
+
+	name := h.obstacle(c.namespace(), c.Site)
+	if c.isChallenge {
+		return cmp.Or(h.obstacleOfChallenge(c, wildcards), name)
+	}
+	return name
+}
+
 // refusals returns model.Owners.Refused, given the index of the owners of this output.
 //
 // The entry of a rendered rule is part of its parse.Cost. Pending revisions are not charged, so the limits of their
@@ -164,25 +179,18 @@ func (h *Hosts) onlyOperatorRemoves(obstacle string, c claim) bool {
 func (h *Hosts) refusals(members []*Member, wildcards wildcardIndex) map[model.Attempt]string {
 	const entryBytes = 32
 	refused := map[model.Attempt]string{}
-	departing := sync.OnceValue(func() departures { return h.indexDepartures(members) })
 	pendingBytes := 0
 	bytesByNamespace := map[string]int{}
 	for _, c := range slices.Concat(h.claims, challengesOf(members)) {
 		host := c.Claim()
-		name := h.obstacle(c.namespace(), c.Site)
-		if c.ListsOnlyChallenges {
-			name = cmp.Or(h.barredChallenges[c.member.attemptAt(host)], name)
-		}
-		if owner := wildcards.owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
-			name = host
-		}
+		name := h.obstacleOf(c, wildcards)
 		if name == "" || c.KeepsOnly {
 			continue // an error page must get its host back
 		}
 
 		earlier := h.earlierObstacle(c.member, host)
-		if earlier == "" && wildcards.awaitsDeparture(c, name, departing()) {
-			continue // an earlier refusal stays, because it may be for an object that is being reinstalled
+		if h.awaitsDeparture(c, name, wildcards) {
+			continue
 		}
 		if name != host && h.onlyOperatorRemoves(earlier, c) {
 			name = earlier
@@ -202,7 +210,7 @@ func (h *Hosts) refusals(members []*Member, wildcards wildcardIndex) map[model.A
 
 	// A refusal outlasts the absence of the object's Gateway, which may be uninstalled together with the host's owner.
 	for _, m := range members {
-		for _, host := range m.DetachedHosts {
+		for _, host := range slices.Concat(m.DetachedHosts, m.DetachedChallenges) {
 			if name := h.earlierObstacle(m, host); name != "" && !h.isArranged(host) {
 				refused[m.attemptAt(host)] = name
 			}

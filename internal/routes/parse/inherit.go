@@ -83,14 +83,11 @@ func hasOnlyChallenges(i *networkingv1.Ingress) bool {
 		}
 	}
 
-	for _, rule := range i.Spec.Rules {
-		for _, path := range pathsOf(&rule) {
-			if !urlpath.IsChallenge(path.Path) {
-				return false
-			}
-		}
-	}
-	return i.Spec.DefaultBackend == nil
+	return i.Spec.DefaultBackend == nil && !slices.ContainsFunc(i.Spec.Rules, hasOrdinaryPath)
+}
+
+func hasOrdinaryPath(rule networkingv1.IngressRule) bool {
+	return slices.ContainsFunc(pathsOf(&rule), func(p networkingv1.HTTPIngressPath) bool { return !urlpath.IsChallenge(p.Path) })
 }
 
 // outrankedBy maps an annotation to another that takes precedence, and is therefore locked with it.

@@ -185,6 +185,7 @@ func (m *meter) addRule(d *Declaration, rule Rule) {
 		m.addDraft(&rule.Snippets[at], d.Protects())
 	}
 
+	m.StoredBytes += pathlessBytes(d, rule)
 	m.pathsAndBareHosts += max(1, paths+len(rule.Snippets))
 }
 

@@ -55,7 +55,7 @@ func outcomeBytes(d *Declaration, rules []Rule) int {
 	}
 
 	for _, rule := range rules {
-		bytes += len(rule.Site.String())
+		bytes += len(rule.Site.String()) + pathlessBytes(d, rule)
 		if strings.HasPrefix(rule.Claim(), "*") {
 			bytes += validation.DNS1123SubdomainMaxLength // its refusal names any host below it
 		}
@@ -64,6 +64,15 @@ func outcomeBytes(d *Declaration, rules []Rule) int {
 		}
 	}
 	return bytes * 3 / 2
+}
+
+// pathlessBytes returns the stored size of a rule's entry in model.Owners.Pathless.
+func pathlessBytes(d *Declaration, rule Rule) int {
+	const digestBytes = 14
+	if d.AsIngress == nil || !rule.IsPathless() {
+		return 0
+	}
+	return digestBytes
 }
 
 // listBytes returns the space in the records and the crt-list together. They name backends, certificates and TLS hosts.

@@ -27,10 +27,11 @@ func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options
 	if server.text == "" && configuration.text == "" {
 		return
 	}
+
+	p.out.hasHostSnippet = len(server.orderedRules()) > 0 || server.restricts()
 	if err := p.validateSnippets(source, options); err != nil {
 		p.invalid = append(p.invalid, err)
-		// In nginx, the rules and the source list of a server-snippet also cover the other Ingresses of the host.
-		p.invalidForHost = p.invalidForHost || len(server.orderedRules()) > 0 || server.restricts()
+		p.invalidForHost = p.invalidForHost || p.out.hasHostSnippet
 		p.snippets = snippets{}
 		return
 	}
@@ -53,7 +54,7 @@ func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options
 
 // validateSnippets returns an error if the snippets cannot be enforced with the hosts, paths and annotations of the Ingress.
 //
-// A fixed text is not supported on a shared host, or in a rule without a host.
+// A rule that has only challenges may be no site, so addSnippets checks its host instead.
 func (p *parser) validateSnippets(source *networkingv1.Ingress, options *Options) error {
 	server := &p.snippets.server
 	configuration := &p.snippets.configuration
@@ -61,19 +62,29 @@ func (p *parser) validateSnippets(source *networkingv1.Ingress, options *Options
 	usesSharedHost := len(ingressRules) == 0 // the Ingress has only a defaultBackend, which names no host
 	routes := 0
 	for _, ingressRule := range ingressRules {
-		usesSharedHost = usesSharedHost || ingressRule.Host == "" || options.IsShared(RuleHost(ingressRule.Host))
+		isShared := ingressRule.Host == "" || options.IsShared(RuleHost(ingressRule.Host))
+		usesSharedHost = usesSharedHost || isShared && (ingressRule.HTTP == nil || hasOrdinaryPath(ingressRule))
 		routes += len(server.orderedRules()) + (1+len(pathsOf(&ingressRule)))*len(configuration.orderedRules())
 	}
 
-	switch {
-	case usesSharedHost && slices.ContainsFunc(slices.Concat(server.orderedRules(), configuration.orderedRules()), snippetRule.returnsText):
-		return errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
-	case usesSharedHost && (len(server.orderedRules()) > 0 || configuration.refuses()):
-		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
+	switch err := p.snippets.validateForSharedHost(); {
+	case usesSharedHost && err != nil:
+		return err
 	case routes > maxSnippetRoutes:
 		return fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
 	case server.deniesRest && p.auth.satisfyAny:
 		return errors.New("allow and deny in a server-snippet cannot be combined with satisfy: any; use allowlist-source-range")
+	}
+	return nil
+}
+
+// validateForSharedHost returns an error if the snippets cannot be enforced on a shared host, or in a rule without a host.
+func (s *snippets) validateForSharedHost() error {
+	switch {
+	case slices.ContainsFunc(slices.Concat(s.server.orderedRules(), s.configuration.orderedRules()), snippetRule.returnsText):
+		return errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
+	case len(s.server.orderedRules()) > 0 || s.configuration.refuses():
+		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
 	}
 	return nil
 }
@@ -92,13 +103,18 @@ func (s *snippets) redirect() destination {
 }
 
 // addSnippets fills host.Snippets with the drafts that both snippets make on one host.
-func (p *parser) addSnippets(host *Rule) {
+func (p *parser) addSnippets(host *Rule, options *Options) {
 	for _, rule := range p.snippets.server.orderedRules() {
 		rule.WholeHost = true
 		allPaths := p.draft(p.out.At(AnnotationsField), host.Site, model.Prefix("/"))
 		host.Snippets = append(host.Snippets, p.snippetDraft(allPaths, rule))
 	}
 	p.addConfigurationSnippet(host)
+
+	if err := p.snippets.validateForSharedHost(); err != nil && (host.Site == model.AnySite || options.IsShared(host.Site.Host)) {
+		host.Snippets = nil
+		host.snippetErr = err
+	}
 }
 
 // addSnippetAfterPaths applies the configuration-snippet to the requests that match no path of a host, as ingress-nginx

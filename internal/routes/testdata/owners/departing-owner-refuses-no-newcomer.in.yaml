@@ -134,3 +134,29 @@ spec:
 kind: Step
 name: it stays refused
 delete: [Ingress prod/site, Ingress third/site]
+---
+kind: Case
+name: a newcomer with a certificate and a solver
+---
+kind: Ingress
+metadata: {namespace: prod, name: site, deletionTimestamp: '2026-02-01T00:01:00Z'}
+spec:
+  rules:
+  - {host: 'a.x.test', http: {paths: [{path: /}]}}
+---
+kind: Ingress
+metadata: {namespace: new, name: site, creationTimestamp: '2026-02-01T00:02:00Z'}
+spec:
+  tls: [{hosts: [a.x.test], secretName: tls}]
+  rules:
+  - {host: 'a.x.test', http: {paths: [{path: /}]}}
+---
+kind: Ingress
+metadata: {namespace: new, name: solver, creationTimestamp: '2026-02-01T00:02:00Z'}
+spec:
+  rules:
+  - {host: 'a.x.test', http: {paths: [{path: /.well-known/acme-challenge/token, pathType: Exact}]}}
+---
+kind: Step
+name: both are served
+delete: [Ingress prod/site]
