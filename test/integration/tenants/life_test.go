@@ -2,6 +2,7 @@ package tenants
 
 import (
 	"bufio"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"maps"
@@ -30,6 +31,16 @@ const (
 	lifeGateway          = "namespace: " + lifeGatewayNamespace + ", name: public"
 	lifeChallenge        = "/.well-known/acme-challenge/Token-1"
 	notFound             = "404"
+	// ofGateway is the common name of the Gateway's certificate, which is also the default. The others are NAMESPACE/SITE.
+	ofGateway = "gateway"
+)
+
+// A companion is a second Ingress of a site, in the same namespace.
+const (
+	// servesAPI has another host, to which the server-snippet of the main Ingress must never apply.
+	servesAPI = "api"
+	// holdsCertificate has a rule without paths, and the certificate that the main Ingress lacks.
+	holdsCertificate = "certificate"
 )
 
 // lifeNamespaces are those between which the sites move.
@@ -37,7 +48,7 @@ var lifeNamespaces = []string{"a-tenant", "b-tenant", "c-tenant"}
 
 // TestLife_OrdinaryEventsChangeNoOtherAnswer gives each kind of site its own domain, and lets it go through all ordinary
 // events in random order, interleaved with those of the other sites. After each render, every site must give the answers
-// that its owner expects. They follow from the site's own events alone.
+// that its owner expects, over HTTP and HTTPS, and have its certificate. They follow from the site's own events alone.
 func TestLife_OrdinaryEventsChangeNoOtherAnswer(t *testing.T) {
 	t.Parallel()
 	requires.HAProxy(t)
@@ -66,6 +77,8 @@ type life struct {
 	// now advances with each creation and deletion.
 	now   time.Time
 	sites []*livingSite
+	// fixed has the objects that no event changes.
+	fixed []*unstructured.Unstructured
 }
 
 // livingSite is one application.
@@ -76,17 +89,22 @@ type livingSite struct {
 	name, host, namespace string
 	// hasGuest means that the Gateway's namespace has a host below the site's wildcard.
 	hasGuest bool
+	// companion may be empty.
+	companion string
 
 	// objects is keyed by the objects' part, such as "solver".
 	objects map[string][]*unstructured.Unstructured
-	// answers has the expected backend or status for each probe.
+	// answers has the expected backend or status for each probe. Over HTTPS, the certificate's common name follows.
 	answers map[probe]string
 	steps   []lifeStep
 	log     []string
 }
 
 // probe is a request. track is the value of the header X-Track.
-type probe struct{ host, path, track string }
+type probe struct {
+	host, path, track string
+	isHTTPS           bool
+}
 
 type lifeStep struct {
 	name string
@@ -95,16 +113,17 @@ type lifeStep struct {
 
 func (l *life) play() (failure string) {
 	for at, kind := range []struct {
-		kind, prefix string
-		hasGuest     bool
+		kind, prefix, companion string
+		hasGuest                bool
 	}{
 		{kind: "Ingress", prefix: "www."}, {kind: "Ingress", prefix: "*."}, {kind: redirectingIngress},
+		{kind: "Ingress", prefix: "www.", companion: servesAPI}, {kind: "Ingress", prefix: "www.", companion: holdsCertificate},
 		{kind: "HTTPRoute", prefix: "www."}, {kind: "HTTPRoute", prefix: "*."}, {kind: "HTTPRoute", prefix: "*.", hasGuest: true},
 		{kind: "ListenerSet", prefix: "www."}, {kind: "ListenerSet", prefix: "*."},
 	} {
 		name := fmt.Sprint("site", at)
 		s := &livingSite{
-			life: l, site: site{kind: kind.kind, hostname: kind.prefix + name + ".example"}, hasGuest: kind.hasGuest,
+			life: l, site: site{kind: kind.kind, hostname: kind.prefix + name + ".example"}, hasGuest: kind.hasGuest, companion: kind.companion,
 			name: name, host: "www." + name + ".example", namespace: lifeNamespaces[l.IntN(len(lifeNamespaces))],
 			objects: map[string][]*unstructured.Unstructured{}, answers: map[probe]string{},
 		}
@@ -112,6 +131,7 @@ func (l *life) play() (failure string) {
 		l.sites = append(l.sites, s)
 	}
 
+	l.addFixedObjects()
 	for failure == "" && slices.ContainsFunc(l.sites, func(s *livingSite) bool { return len(s.steps) > 0 }) {
 		for _, s := range l.sites {
 			if len(s.steps) > 0 && l.IntN(4) > 0 {
@@ -123,6 +143,36 @@ func (l *life) play() (failure string) {
 		failure = l.check()
 	}
 	return failure
+}
+
+// addFixedObjects adds the Gateway, the Services, and each site's certificate in every namespace to which it may move.
+func (l *life) addFixedObjects() {
+	const fromAll = "allowedRoutes: {namespaces: {from: All}}"
+	l.fixed = append(l.fixed, gatewayObject("Gateway", lifeGatewayNamespace, "public",
+		"gatewayClassName: holdfast, allowedListeners: {namespaces: {from: All}}, "+
+			"listeners: [{name: http, protocol: HTTP, port: 80, "+fromAll+"}, {name: https, "+httpsListener+", "+fromAll+"}]"))
+	for _, namespace := range append([]string{lifeGatewayNamespace}, lifeNamespaces...) {
+		for _, name := range []string{"web", "canary", "solver"} {
+			l.fixed = append(l.fixed, toUnstructured(serviceObject(namespace, name)))
+		}
+	}
+
+	addSecret := func(namespace, name, commonName string, names []string) {
+		l.fixed = append(l.fixed, toUnstructured(secret(namespace, name, certificate{commonName: commonName, names: names, year: 2100}.pair())))
+	}
+	var namesOfRoutes []string
+	for _, s := range l.sites {
+		names := []string{s.name + ".example", "*." + s.name + ".example"}
+		if s.kind == "HTTPRoute" {
+			namesOfRoutes = append(namesOfRoutes, names...)
+			continue
+		}
+
+		for _, namespace := range lifeNamespaces {
+			addSecret(namespace, s.name, namespace+"/"+s.name, names)
+		}
+	}
+	addSecret(lifeGatewayNamespace, "tls", ofGateway, namesOfRoutes)
 }
 
 // plan fills steps. The first certificate is issued before the site exists, and from another namespace.
@@ -146,7 +196,7 @@ func (s *livingSite) plan() {
 		{{"Flagger starts", func() { s.shiftWeight(0) }}, {"Flagger shifts all requests", func() { s.shiftWeight(100) }}, promote},
 	}
 	if s.isIngress() {
-		events = append(events, []lifeStep{{"add a challenge in place", s.editInPlace}, {"remove the challenge", s.undoEditInPlace}})
+		events = append(events, s.editInPlace())
 	}
 	if !s.hasGuest { // only its first namespace can have the wildcard above a guest
 		events = append(events,
@@ -172,35 +222,37 @@ func (s *livingSite) create(part string, objects ...*unstructured.Unstructured) 
 	for _, o := range objects {
 		o.SetUID(types.UID(fmt.Sprint(created.Unix())))
 		o.SetCreationTimestamp(created)
+		o.SetGeneration(1)
 	}
 	s.objects[part] = objects
 }
 
-// edit replaces the site's Ingress or route with a changed copy.
-func (s *livingSite) edit(change func(o *unstructured.Unstructured)) {
-	objects := s.objects["site"]
-	last := len(objects) - 1
-	objects[last] = objects[last].DeepCopy()
-	change(objects[last])
+// mainIndex is the index of the site's main Ingress or route among its objects.
+func (s *livingSite) mainIndex() int { return len(s.objects["site"]) - 1 }
+
+// setRules replaces one of the site's objects with a copy that has other rules.
+func (s *livingSite) setRules(at int, rules []any) {
+	o := s.objects["site"][at].DeepCopy()
+	o.Object["spec"].(map[string]any)["rules"] = rules
+	o.SetGeneration(o.GetGeneration() + 1)
+	s.objects["site"][at] = o
 }
 
-func (s *livingSite) setRules(rules any) {
-	s.edit(func(o *unstructured.Unstructured) { o.Object["spec"].(map[string]any)["rules"] = rules })
-}
+func (s *livingSite) restoreRules(at int) { s.setRules(at, rulesOf(s.manifests()[at])) }
 
 func rulesOf(o *unstructured.Unstructured) []any {
 	return o.Object["spec"].(map[string]any)["rules"].([]any)
 }
 
 func (s *livingSite) setRouteRules(rules string) {
-	s.setRules(rulesOf(gatewayObject("HTTPRoute", s.namespace, s.name, "rules: ["+rules+"]")))
+	s.setRules(s.mainIndex(), rulesOf(gatewayObject("HTTPRoute", s.namespace, s.name, "rules: ["+rules+"]")))
 }
 
 // manifests returns the site's objects as they are installed.
 func (s *livingSite) manifests() []*unstructured.Unstructured {
 	const rules = "rules: [{backendRefs: [{name: web, port: 80}]}]"
 	if s.isIngress() {
-		return s.site.objects(s.namespace, s.name)
+		return s.ingresses()
 	}
 
 	route := gatewayObject("HTTPRoute", s.namespace, s.name, fmt.Sprintf("parentRefs: [{%s}], hostnames: ['%s'], %s", s.parent(), s.hostname, rules))
@@ -208,9 +260,35 @@ func (s *livingSite) manifests() []*unstructured.Unstructured {
 		return []*unstructured.Unstructured{route}
 	}
 
-	listener := fmt.Sprintf("{name: http, protocol: HTTP, port: 80, hostname: '%s'}", s.hostname)
-	return []*unstructured.Unstructured{gatewayObject("ListenerSet", s.namespace, s.name, "parentRef: {"+lifeGateway+"}, listeners: ["+listener+"]"), route}
+	listeners := fmt.Sprintf("{name: http, protocol: HTTP, port: 80, hostname: '%s'}, "+
+		"{name: https, protocol: HTTPS, port: 443, hostname: '%[1]s', tls: {certificateRefs: [{name: %s}]}}", s.hostname, s.name)
+	return []*unstructured.Unstructured{gatewayObject("ListenerSet", s.namespace, s.name, "parentRef: {"+lifeGateway+"}, listeners: ["+listeners+"]"), route}
 }
+
+// ingresses returns the companion, if there is one, and then the main Ingress.
+func (s *livingSite) ingresses() []*unstructured.Unstructured {
+	annotations := map[string]string{nginxPrefix + "ssl-redirect": "false"}
+	root := path("/", networkingv1.PathTypePrefix, "web")
+	withTLS := func(o *unstructured.Unstructured, host string) *unstructured.Unstructured {
+		o.Object["spec"].(map[string]any)["tls"] = []any{map[string]any{"hosts": []any{host}, "secretName": s.name}}
+		return o
+	}
+
+	var all []*unstructured.Unstructured
+	switch {
+	case s.companion == holdsCertificate:
+		holder := withTLS(s.ingress(s.namespace, "-certificate", annotations, networkingv1.IngressRule{Host: s.hostname}), s.hostname)
+		return []*unstructured.Unstructured{holder, s.ingress(s.namespace, "", annotations, rule(s.hostname, root))}
+	case s.companion == servesAPI:
+		all = append(all, withTLS(s.ingress(s.namespace, "-api", annotations, rule(s.apiHost(), root)), s.apiHost()))
+		annotations[nginxPrefix+"server-snippet"] = "location /private { deny all; }"
+	case s.kind == redirectingIngress:
+		annotations[nginxPrefix+"from-to-www-redirect"] = "true"
+	}
+	return append(all, withTLS(s.ingress(s.namespace, "", annotations, rule(s.hostname, root)), s.hostname))
+}
+
+func (s *livingSite) apiHost() string { return "api." + s.name + ".example" }
 
 func (s *livingSite) parent() string {
 	if s.kind == "ListenerSet" {
@@ -221,22 +299,40 @@ func (s *livingSite) parent() string {
 
 // expect sets the answers for requests without and with the header of a canary. Each is a Service or notFound.
 func (s *livingSite) expect(usual, tracked string) {
+	commonName := s.namespace + "/" + s.name
+	if usual == notFound || s.kind == "HTTPRoute" {
+		commonName = ofGateway
+	}
+
+	// set also expects the answer over HTTPS.
+	set := func(request probe, answer string) {
+		if usual == notFound {
+			answer = notFound
+		}
+
+		s.answers[request] = answer
+		if request.track == "" { // handshakes take most of the time
+			request.isHTTPS = true
+			s.answers[request] = answer + " " + commonName
+		}
+	}
+	backend := func(service string) string { return s.namespace + "_" + service + "_80" }
+
 	hosts := []string{s.host}
 	switch {
 	case s.kind == redirectingIngress:
 		hosts = []string{s.hostname}
-		s.answers[probe{host: s.host, path: "/"}] = map[bool]string{true: notFound, false: "308"}[usual == notFound]
+		set(probe{host: s.host, path: "/"}, "308")
 	case strings.HasPrefix(s.hostname, "*"):
 		hosts = append(hosts, "other"+s.hostname[1:])
+	case s.companion == servesAPI:
+		set(probe{host: s.host, path: "/private", isHTTPS: true}, "403")
+		set(probe{host: s.apiHost(), path: "/private"}, backend("web"))
 	}
 
 	for _, host := range hosts {
 		for track, service := range map[string]string{"": usual, "stable": usual, "beta-1": tracked} {
-			answer := service
-			if service != notFound {
-				answer = s.namespace + "_" + service + "_80"
-			}
-			s.answers[probe{host: host, path: "/", track: track}] = answer
+			set(probe{host: host, path: "/", track: track}, backend(service))
 		}
 	}
 }
@@ -291,6 +387,7 @@ func (s *livingSite) addGuest() {
 	s.create("guest", gatewayObject("HTTPRoute", lifeGatewayNamespace, s.name+"-status",
 		fmt.Sprintf("parentRefs: [{%s}], hostnames: [%s], rules: [{backendRefs: [{name: web, port: 80}]}]", lifeGateway, host)))
 	s.answers[probe{host: host, path: "/"}] = lifeGatewayNamespace + "_web_80"
+	s.answers[probe{host: host, path: "/", isHTTPS: true}] = lifeGatewayNamespace + "_web_80 " + ofGateway
 }
 
 func (s *livingSite) ingress(namespace, suffix string, annotations map[string]string, rule networkingv1.IngressRule) *unstructured.Unstructured {
@@ -334,20 +431,32 @@ func (s *livingSite) removeSolver() {
 	delete(s.answers, s.challenge())
 }
 
-// editInPlace adds the challenge to the rule for its host, or adds a rule.
-func (s *livingSite) editInPlace() {
-	challenge := path(lifeChallenge, networkingv1.PathTypeExact, "solver")
-	if s.hostname == s.host {
-		s.setRules(rulesOf(s.ingress(s.namespace, "", nil, rule(s.host, challenge, path("/", networkingv1.PathTypePrefix, "web")))))
-	} else {
-		s.setRules(append(rulesOf(s.manifests()[0]), rulesOf(s.ingress(s.namespace, "", nil, rule(s.host, challenge)))...))
+// editInPlace returns the steps of http01-edit-in-place. The challenge goes into the rule for its host, or into a new rule.
+func (s *livingSite) editInPlace() []lifeStep {
+	request := s.challenge()
+	at := 0 // the Ingress that has the certificate
+	if s.companion == servesAPI {
+		request.host = s.apiHost()
+		at = 1
 	}
-	s.answers[s.challenge()] = s.namespace + "_solver_80"
-}
 
-func (s *livingSite) undoEditInPlace() {
-	s.setRules(rulesOf(s.manifests()[0]))
-	delete(s.answers, s.challenge())
+	add := func() {
+		paths := []networkingv1.HTTPIngressPath{path(lifeChallenge, networkingv1.PathTypeExact, "solver")}
+		var others []any
+		if request.host != s.hostname {
+			others = rulesOf(s.manifests()[at])
+		} else if s.companion != holdsCertificate {
+			paths = append(paths, path("/", networkingv1.PathTypePrefix, "web"))
+		}
+
+		s.setRules(at, append(others, rulesOf(s.ingress(s.namespace, "", nil, rule(request.host, paths...)))...))
+		s.answers[request] = s.namespace + "_solver_80"
+	}
+	remove := func() {
+		s.restoreRules(at)
+		delete(s.answers, request)
+	}
+	return []lifeStep{{"add a challenge in place", add}, {"the CA has yet to ask", func() {}}, {"remove the challenge", remove}}
 }
 
 func (s *livingSite) addCanaryIngress(annotations map[string]string) {
@@ -379,21 +488,13 @@ func (s *livingSite) shiftWeight(percent int) {
 
 func (s *livingSite) endRollout() {
 	delete(s.objects, "canary")
-	s.setRules(rulesOf(s.manifests()[len(s.objects["site"])-1]))
+	s.restoreRules(s.mainIndex())
 	s.expect("web", "web")
 }
 
 // check renders all objects, and returns the first answer that its site does not expect.
 func (l *life) check() (failure string) {
-	inputs := []*unstructured.Unstructured{gatewayObject("Gateway", lifeGatewayNamespace, "public",
-		"gatewayClassName: holdfast, allowedListeners: {namespaces: {from: All}}, "+
-			"listeners: [{name: http, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}]")}
-	for _, namespace := range append([]string{lifeGatewayNamespace}, lifeNamespaces...) {
-		for _, name := range []string{"web", "canary", "solver"} {
-			inputs = append(inputs, toUnstructured(serviceObject(namespace, name)))
-		}
-	}
-
+	inputs := slices.Clone(l.fixed)
 	for _, s := range l.sites {
 		for _, part := range slices.Sorted(maps.Keys(s.objects)) {
 			inputs = append(inputs, s.objects[part]...)
@@ -423,14 +524,30 @@ func withReadyServers(output *checkpoint.Output) *checkpoint.Output {
 	return &edited
 }
 
-// answer returns the backend that gets a request, without its profile, or else the status or the error.
+// answer returns the backend that gets a request, without its profile, or else the status or the error. Over HTTPS, it
+// appends the common name of the certificate.
 func (p *proxy) answer(request probe) string {
-	connection, err := p.connect(client, "8080")
+	connection, err := p.connect(client, map[bool]string{false: "8080", true: "8443"}[request.isHTTPS])
 	if err != nil {
 		return err.Error()
 	}
 	defer connection.Close()
 
+	if !request.isHTTPS {
+		return answerOn(connection, request)
+	}
+
+	secure := tls.Client(connection, &tls.Config{
+		ServerName: request.host, InsecureSkipVerify: true, //nolint:gosec // the caller compares the common name
+		CurvePreferences: []tls.CurveID{tls.X25519},
+	})
+	if err := secure.Handshake(); err != nil {
+		return err.Error()
+	}
+	return answerOn(secure, request) + " " + secure.ConnectionState().PeerCertificates[0].Subject.CommonName
+}
+
+func answerOn(connection io.ReadWriter, request probe) string {
 	header := ""
 	if request.track != "" {
 		header = "X-Track: " + request.track + "\r\n"
