@@ -61,7 +61,10 @@ func TestIngressLibrary_Splits(t *testing.T) {
 
 		"protected":      {pair(onlyOthers, all, "allowlist-source-range: 0.0.0.0/0"), "", "403"},
 		"closed":         {pair("auth-type: digest", all), "", "403"},
-		"copied":         {pair(unprotected, all, "server-snippet: unknown", "auth-tls-secret: absent"), "", "200 next"},
+		"copied":         {pair(unprotected, all, "server-snippet: unknown"), "", "200 next"},
+		"own-list":       {pair(unprotected, byHeader, onlyOthers), "X-Try: always", "200 web"},
+		"own-password":   {pair(unprotected, all, "auth-type: basic", "auth-secret: absent"), "", "200 web"},
+		"own-ca":         {pair(unprotected, all, "auth-tls-secret: absent"), "", "200 web"},
 		"rewritten":      {rewriting + canaryOf(rewriting, all) + admin + canaryOf(admin, all), "/app/x", "200 next /x", "/app/admin", "403"},
 		"snippet":        {annotatedYAML("/app", "configuration-snippet: 'rewrite ^/app/(.*)$ /v2/$1 break;'") + canaryOf(annotatedYAML("/app", unprotected), all), "/app/x", "200 next /v2/x"},
 		"detour":         {rewriting + canaryOf(rewriting, all) + to("web", "next", admin), "/app/admin", "200 web"},

@@ -48,15 +48,22 @@ var splitAnnotations = []annotation[string]{
 	},
 }
 
-// newCanary parses a canary Ingress. It reads no other annotations and no spec.tls, which Flagger copies from the
+// newCanary parses a canary Ingress. It applies no other annotations and no spec.tls, which Flagger copies from the
 // main Ingress. Its paths only identify those of the main Ingress by their declared text, because Argo Rollouts
 // copies regular expressions without the use-regex annotation.
-func newCanary(source *networkingv1.Ingress) *Declaration {
+func newCanary(source *networkingv1.Ingress, options *Options) *Declaration {
 	routesOnly := *source
 	routesOnly.Annotations = nil
 	routesOnly.Spec.TLS = nil
 	i := newIngress(&routesOnly, &Options{})
 	i.Canary = true
+
+	// Its protections are read only to compare them with those of the main Ingress.
+	p := parser{out: &Declaration{Origin: i.Origin}}
+	p.out.setIngress(source)
+	p.parseWithDefaults(source, false, options)
+	i.own = p.out.own
+
 	var err error
 	i.Selector, err = parseSelector(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })
 	if err != nil {

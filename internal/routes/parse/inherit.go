@@ -54,6 +54,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	}
 
 	p.out.Protections = p.protections(source)
+	p.out.own = p.ownChecksOf(own)
 	p.out.Inherited = d.ForOperator()
 	if !isACMESolver {
 		p.inheritProtections(d, own)

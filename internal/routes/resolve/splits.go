@@ -1,6 +1,7 @@
 package resolve
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -42,8 +43,9 @@ func nameOf(c *parse.Draft) pathName {
 // which gets the requests of a route without endpoints. A split that cannot be served is left out,
 // so it never closes a route. It returns all paths of the canary Ingresses, even those without a main route.
 //
-// The canaries are taken from rendered, which must be sorted oldest first, because the oldest canary of a path wins.
-func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (paths []CanaryPath) {
+// The canaries are taken from rendered, which must be sorted oldest first, because the oldest canary of a path wins. A
+// held edit of a canary counts only for the protections that it adds.
+func Splits(in Input, rendered, held []*parse.Declaration, problems model.Problems) (paths []CanaryPath) {
 	r := &resolver{Input: in, problems: problems}
 	canaries := slices.DeleteFunc(slices.Clone(rendered), func(d *parse.Declaration) bool { return !d.Canary })
 	names := pathNames(in.Members, canaries)
@@ -66,15 +68,21 @@ func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (p
 	}
 
 	// 2. Attach each path of a canary Ingress to the routes with the same declared path.
+	heldEdits := map[model.Object]*parse.Declaration{}
+	for _, edit := range held {
+		heldEdits[edit.Object] = edit
+	}
+
 	for _, decl := range canaries {
-		paths = append(paths, r.attachCanary(decl, routes)...)
+		paths = append(paths, r.attachCanary(decl, cmp.Or(heldEdits[decl.Object], decl), routes)...)
 	}
 	return paths
 }
 
 // attachCanary adds a split to the routes of each path of a canary Ingress, and reports what has no effect.
-// d.Selector is nil if the canary's annotations are invalid, which package parse has already reported.
-func (r *resolver) attachCanary(d *parse.Declaration, routes map[pathName][]*model.Route) (paths []CanaryPath) {
+// d.Selector is nil if the canary's annotations are invalid, which package parse has already reported. newest is d,
+// or its held edit.
+func (r *resolver) attachCanary(d, newest *parse.Declaration, routes map[pathName][]*model.Route) (paths []CanaryPath) {
 	var main *parse.Declaration
 	for c := range d.Drafts {
 		path := CanaryPath{Draft: c}
@@ -83,8 +91,16 @@ func (r *resolver) attachCanary(d *parse.Declaration, routes map[pathName][]*mod
 		}
 
 		for _, route := range path.Main {
-			r.addSplit(route, model.Split{From: c.From, Selector: d.Selector}, c.To)
-			main = r.Members[route.Rank].Declaration
+			split := model.Split{From: c.From, Selector: d.Selector}
+			owner := r.Members[route.Rank].Declaration
+			if check := cmp.Or(d.CheckMissingIn(owner), newest.CheckMissingIn(owner)); check != "" && canSplit(route) {
+				r.problems.Add(split.Ignored(fmt.Sprintf("it declares %s that %s does not have, and only that Ingress's protections apply; "+
+					"give both the same annotations, or remove them from the canary", check, owner.Object)))
+				continue
+			}
+
+			r.addSplit(route, split, c.To)
+			main = owner
 		}
 
 		if d.Selector != nil && len(path.Main) == 0 {
@@ -130,9 +146,13 @@ func (r *resolver) addStandby(route *model.Route, name string) {
 	r.addSplit(route, model.Split{From: route.From.At(parse.AnnotationsField)}, to)
 }
 
+func canSplit(route *model.Route) bool {
+	return route.Action.Kind == model.Forward && !urlpath.InACME(route.Path.Value)
+}
+
 // addSplit resolves the Service of a split, and adds the split to the route. Only a canary's split has a Selector.
 func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkingv1.IngressServiceBackend) {
-	if route.Action.Kind != model.Forward || urlpath.InACME(route.Path.Value) {
+	if !canSplit(route) {
 		return
 	}
 	if !parse.HasValidNames(to) {

@@ -1,5 +1,4 @@
-# If two Ingresses have the same host and path, the older one is served, even if only the newer one is protected. The
-# newer one reports PathTaken.
+# If two Ingresses have the same host and path, the older one is served, and the newer one reports PathTaken.
 kind: Ingress
 metadata: {namespace: a, name: older}
 spec:
@@ -11,7 +10,7 @@ metadata:
   namespace: a
   name: newer
   annotations:
-    nginx.ingress.kubernetes.io/allowlist-source-range: '10.0.0.0/8'
+    nginx.ingress.kubernetes.io/limit-rps: '1'
 spec:
   rules:
   - {host: x.example, http: {paths: [{path: /api}]}}
