@@ -2,6 +2,8 @@ package render
 
 import (
 	"bytes"
+	"iter"
+	"path"
 	"slices"
 	"strings"
 
@@ -18,19 +20,60 @@ const maxLineBytes = 16382
 // fileLimits are the limits for the lines of one file. They depend on how the configuration uses it.
 type fileLimits struct {
 	isLineBased bool
-	uses        []syntax.Patterns
+	// isSPOE is true for the configuration of an SPOE filter, which can have ACLs of its own.
+	isSPOE bool
+	uses   []syntax.Patterns
 }
 
-func limitsOf(path string, isMap bool, configuration []byte) fileLimits {
+// limitsOf finds the uses of a file in the configuration, and in those of files that HAProxy reads as an SPOE configuration
+// or as a log format.
+func limitsOf(file string, isMap bool, configuration []byte, files map[string][]byte) fileLimits {
 	limits := fileLimits{isLineBased: isMap}
-	isOfOtherFile := func(p syntax.Patterns) bool { return !strings.HasSuffix(p.File, path) }
-	for line := range strings.Lines(string(configuration)) {
-		if strings.Contains(line, path) {
-			limits.uses = append(limits.uses, slices.DeleteFunc(syntax.PatternsOf(line), isOfOtherFile)...)
-			limits.isLineBased = limits.isLineBased || len(limits.uses) > 0 || slices.Contains(syntax.Words(line), "crt-list")
+	name := path.Base(file)
+	addUses := func(text []byte, patternsOf func(line string) []syntax.Patterns) {
+		for line := range strings.Lines(string(text)) {
+			if strings.Contains(line, name) {
+				limits.uses = append(limits.uses, slices.DeleteFunc(patternsOf(line), func(p syntax.Patterns) bool { return !p.Loads(file) })...)
+			}
 		}
 	}
+
+	addUses(configuration, syntax.PatternsOf)
+	for keyword, included := range inclusionsOf(configuration) {
+		switch keyword {
+		case "crt-list":
+			limits.isLineBased = limits.isLineBased || included == file
+		case "config":
+			limits.isSPOE = limits.isSPOE || included == file
+			addUses(files[included], syntax.PatternsOf)
+		case "lf-file":
+			addUses(files[included], syntax.MapsOf)
+		}
+	}
+
+	limits.isLineBased = limits.isLineBased || len(limits.uses) > 0
 	return limits
+}
+
+// includingKeywords are followed by the path of a file that HAProxy parses.
+var includingKeywords = []string{"crt-list", "config", "lf-file"}
+
+// inclusionsOf yields each of includingKeywords in a configuration, with its path.
+func inclusionsOf(configuration []byte) iter.Seq2[string, string] {
+	return func(yield func(keyword, file string) bool) {
+		for line := range strings.Lines(string(configuration)) {
+			if !slices.ContainsFunc(includingKeywords, func(keyword string) bool { return strings.Contains(line, keyword) }) {
+				continue
+			}
+
+			words := syntax.Words(line)
+			for at := 1; at < len(words); at++ {
+				if slices.Contains(includingKeywords, words[at-1]) && !yield(words[at-1], path.Clean(words[at])) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (l fileLimits) validate(line string) *Error {
@@ -39,6 +82,9 @@ func (l fileLimits) validate(line string) *Error {
 	}
 	if strings.HasPrefix(line, "#") {
 		return nil
+	}
+	if l.isSPOE {
+		return validateInlineKeys(line)
 	}
 
 	for _, use := range l.uses {

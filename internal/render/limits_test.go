@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 func TestRender_LongKeyOfTreeNamesObject(t *testing.T) {
@@ -20,6 +22,10 @@ func TestRender_LongKeyOfTreeNamesObject(t *testing.T) {
 		{"acl a path_beg -f " + file, true},
 		{"acl a path -u 1 -m beg -f " + file + " -i", true},
 		{"http-request deny if { path_reg x } { base -f " + file + " }", true},
+		{"http-request deny if !{ path -m beg -f " + file + " }", true},
+		{"http-request deny unless !!{ path_beg " + inline + "}", true},
+		{"acl a path_beg -f opt@./files//a", true},
+		{"use_backend %[path,map_beg(files/./a)]", true},
 		{"acl a path_beg " + inline, true},
 		{"http-request deny if { path -m beg -- " + inline + "}", true},
 		{"use_backend %[path,map_reg(" + file + ")]", false},
@@ -50,6 +56,37 @@ func TestRender_LongKeyOfTreeNamesObject(t *testing.T) {
 			}
 			if diff := cmp.Diff([]ObjectRef{{Kind: "Ingress", Namespace: "shop", Name: "long"}}, got.Objects); diff != "" {
 				t.Errorf("objects (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestRender_LongKeyIsFoundThroughOtherFiles(t *testing.T) {
+	const spoe, keys = `filter spoe config {{ filePath "z" }}`, `{{ filePath "a" }}`
+	for _, tc := range []struct {
+		name, rule, other string
+		isRefused         bool
+	}{
+		{"an ACL of an SPOE file", spoe, "event on-frontend-http-request if !{ path_beg -f " + keys + " }", true},
+		{"an inline key of an SPOE file", spoe, `acl a path_beg {{ range resources "ingresses" }}{{ .path }} {{ end }}`, true},
+		{"a log format", `http-request return lf-file {{ filePath "z" }}`, `<a href="#top">#1 %[path,map_beg(` + keys + ")]", true},
+		{"a certificate file", `acl a path_beg -f {{ certPath "tokens" }}`, "", true},
+		{"a page", `http-request return file {{ filePath "z" }}`, "%[path,map_beg(" + keys + ")]", false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			template := templateOf(head+"frontend f\n  "+tc.rule+"\n", generalFile("a", pathLines), generalFile("z", tc.other),
+				func(s *v1alpha1.HAProxyTemplateConfigSpec) { put(&s.SSLCertificates, "tokens", pathLines) })
+			if _, err := renderOnce(t, template, longPaths(t, 100)); err != nil {
+				t.Fatalf("a short key was rejected: %v", err)
+			}
+
+			_, err := renderOnce(t, template, longPaths(t, 8192))
+			got, _ := errors.AsType[*Error](err)
+			if isRefused := got != nil && got.Reason == ReasonTooLarge; isRefused != tc.isRefused || err != nil && !isRefused {
+				t.Fatalf("Render() error = %v, want %s: %t", err, ReasonTooLarge, tc.isRefused)
+			}
+			if got != nil && strings.Contains(got.Template, "tokens") && got.Value != "" {
+				t.Error("the error quotes a certificate file")
 			}
 		})
 	}

@@ -137,23 +137,25 @@ func (r *Renderer) isManaged(path string) bool {
 	return false
 }
 
-// validateFile rejects content that would not survive being stored, or that HAProxy would misread. isUnchanged means that
-// an earlier render has validated the same content, perhaps with another configuration.
-func validateFile(path string, family checkpoint.Family, content, configuration []byte, isUnchanged bool) *Error {
-	if family == checkpoint.Certificate {
-		// Certificates are stored as bytes and validated by HAProxy. Their content must never be
-		// quoted in an error.
-		return nil
-	}
-	if isUnchanged && !hasLongLine(content) {
+// validateFile rejects content that would not survive being stored, or that HAProxy would misread. path is a key of files.
+// isUnchanged means that an earlier render has validated the same content, perhaps with another configuration.
+func validateFile(path string, family checkpoint.Family, files map[string][]byte, configuration []byte, isUnchanged bool) *Error {
+	content := files[path]
+	isMap := family == checkpoint.Map
+	limits := sync.OnceValue(func() fileLimits { return limitsOf(path, isMap, configuration, files) })
+
+	// Certificates are stored as bytes and validated by HAProxy, unless an ACL or a map loads them.
+	isCertificate := family == checkpoint.Certificate
+	if (isUnchanged || isCertificate) && !hasLongLine(content) || isCertificate && len(limits().uses) == 0 {
 		return nil
 	}
 
-	isMap := family == checkpoint.Map
-	limits := sync.OnceValue(func() fileLimits { return limitsOf(path, isMap, configuration) })
 	return validateLines(path, content, func(line string) *Error {
 		if len(line) > syntax.MaxKeyBytes {
 			if problem := limits().validate(line); problem != nil {
+				if isCertificate {
+					problem.Value = "" // their content must never be quoted
+				}
 				return problem
 			}
 		}

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,18 +29,29 @@ var (
 	listKeyword = regexp.MustCompile(`^[\w.]+_(dir|dom|end|reg|sub)\b`)
 )
 
-// PatternsOf returns the patterns that a line of a configuration loads.
+// Loads reports whether the patterns come from a file of an output. The configuration may spell its path in another way,
+// such as opt@./maps//hosts.map.
+func (p Patterns) Loads(file string) bool { return strings.HasSuffix(path.Clean(p.File), file) }
+
+// PatternsOf returns the patterns that a line of a configuration or of an SPOE file loads.
 func PatternsOf(line string) (all []Patterns) {
 	words := Words(line)
 	for at, word := range words {
-		for _, found := range mapConverter.FindAllStringSubmatch(word, -1) {
-			all = append(all, Patterns{File: found[2], HasValues: true, InTree: found[1] == "" || usesTree(found[1])})
-		}
+		all = append(all, MapsOf(word)...)
 
-		startsACL := word == "{" || at == 1 && words[0] == "acl"
+		// HAProxy reads any number of negations as part of the next word, as in "!{".
+		startsACL := strings.TrimLeft(word, "!") == "{" || at == 1 && words[0] == "acl"
 		if startsACL && at+1 < len(words) {
 			all = append(all, patternsOfACL(words[at+1], words[at+2:])...)
 		}
+	}
+	return all
+}
+
+// MapsOf returns the maps that the converters in a sample expression or in a log format load.
+func MapsOf(text string) (all []Patterns) {
+	for _, found := range mapConverter.FindAllStringSubmatch(text, -1) {
+		all = append(all, Patterns{File: found[2], HasValues: true, InTree: found[1] == "" || usesTree(found[1])})
 	}
 	return all
 }
