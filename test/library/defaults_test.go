@@ -70,7 +70,7 @@ func TestDefaults_Protections(t *testing.T) {
 		ingress := withPath(tc.path, annotatedYAML(fmt.Sprint("/i", i), tc.annotations...))
 		switch tc.path {
 		case "/canary":
-			ingress += canaryOf(ingress, "canary-weight: '100'", optOut, "allowlist-source-range: 0.0.0.0/0")
+			ingress += canaryOf(ingress, "canary-weight: '100'", optOut, "allowlist-source-range: '0.0.0.0/0,::/0'")
 		case "/standby", "/wider-standby":
 			ingress = withSplit(ingress, 2)
 		}
