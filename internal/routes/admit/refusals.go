@@ -160,13 +160,24 @@ func (h *Hosts) onlyOperatorRemoves(obstacle string, c claim) bool {
 // refusals returns model.Owners.Refused, given the index of the owners of this output.
 //
 // The entry of a rendered rule is part of its parse.Cost. Pending revisions are not charged, so the limits of their
-// reserved hosts apply to their new entries.
+// reserved hosts apply to their new entries. They also apply to the hosts that a detached route took from its listeners.
 func (h *Hosts) refusals(members []*Member, wildcards wildcardIndex) map[model.Attempt]string {
 	const entryBytes = 32
 	refused := map[model.Attempt]string{}
 	departing := sync.OnceValue(func() departures { return h.indexDepartures(members) })
 	pendingBytes := 0
 	bytesByNamespace := map[string]int{}
+	spend := func(namespace, host, name string) (fits bool) {
+		bytes := entryBytes + len(host) + len(name)
+		if pendingBytes+bytes > maxPendingHostBytes || bytesByNamespace[namespace]+bytes > maxNamespacePendingHostBytes {
+			return false
+		}
+
+		pendingBytes += bytes
+		bytesByNamespace[namespace] += bytes
+		return true
+	}
+
 	for _, c := range slices.Concat(h.claims, challengesOf(members)) {
 		host := c.Claim()
 		name := h.obstacle(c.namespace(), c.Site)
@@ -188,25 +199,50 @@ func (h *Hosts) refusals(members []*Member, wildcards wildcardIndex) map[model.A
 			name = earlier
 		}
 
-		if !c.isRendered && earlier == "" {
-			bytes := entryBytes + len(host) + len(name)
-			fits := pendingBytes+bytes <= maxPendingHostBytes && bytesByNamespace[c.member.Namespace]+bytes <= maxNamespacePendingHostBytes
-			if !c.member.Held || !fits {
-				continue
-			}
-			pendingBytes += bytes
-			bytesByNamespace[c.member.Namespace] += bytes
+		isUncharged := !c.isRendered && earlier == ""
+		if isUncharged && (!c.member.Held || !spend(c.member.Namespace, host, name)) {
+			continue
 		}
 		refused[c.member.attemptAt(host)] = name
 	}
 
 	// A refusal outlasts the absence of the object's Gateway, which may be uninstalled together with the host's owner.
+	refusedHosts := sync.OnceValue(h.refusedHostsByObject)
 	for _, m := range members {
-		for _, host := range m.DetachedHosts {
-			if name := h.earlierObstacle(m, host); name != "" && !h.isArranged(host) {
-				refused[m.attemptAt(host)] = name
+		if len(m.DetachedHosts) == 0 {
+			continue
+		}
+
+		for _, host := range refusedHosts()[m.attemptAt("").Object] {
+			attempt, name := m.attemptAt(host), h.earlierObstacle(m, host)
+			isNamed := slices.Contains(m.DetachedHosts, host)
+			if h.isArranged(host) || !isNamed && !mayReattach(m, host) {
+				continue
+			}
+			if isNamed || spend(m.Namespace, host, name) {
+				refused[attempt] = name
 			}
 		}
 	}
 	return refused
+}
+
+// mayReattach reports whether a detached route would take a host from a listener, if that listener returned.
+func mayReattach(m *Member, host string) bool {
+	covers := func(hostname string) bool { return model.Covers(hostname, host) }
+	isClaimed := slices.ContainsFunc(m.Rules, func(r parse.Rule) bool { return r.Claim() == host })
+	return !isClaimed && slices.ContainsFunc(m.DetachedHosts, covers)
+}
+
+// refusedHostsByObject returns the sorted hosts of the served refusals, by model.Attempt.Object.
+func (h *Hosts) refusedHostsByObject() map[string][]string {
+	byObject := map[string][]string{}
+	for attempt := range h.served.Refused {
+		byObject[attempt.Object] = append(byObject[attempt.Object], attempt.Host)
+	}
+
+	for _, hosts := range byObject {
+		slices.Sort(hosts)
+	}
+	return byObject
 }

@@ -326,8 +326,8 @@ func (h *history) updateHolder() {
 		hasOthers = hasOthers || part != "victim" && part != "gateway" && part != "set"
 	}
 
-	// While its listeners are missing, a route without hostnames does not say which hosts are its own.
-	victimKeeps := h.has("set") || h.has("victim") && (h.victimNamesHost || h.hasListeners())
+	// A route without hostnames keeps the host of a Gateway's missing listener, but not that of its deleted ListenerSet.
+	victimKeeps := h.has("set") || h.has("victim") && (h.victimNamesHost || !h.victimHasSet)
 	guestKeeps := h.has("guest") && h.victimOwns()
 	switch {
 	case h.holder == theVictim && !h.victimOwns() && hasCompetingRoute:
