@@ -34,23 +34,14 @@
 //
 // Limitations:
 //
-//   - While its Gateway is missing, a route without hostnames keeps only the hosts that another object already names
-//     exactly. Another namespace can claim its other hosts, and its own refusals end. tenants.hostOwners prevents that.
 //   - While its Gateway is missing, any namespace's route without hostnames keeps Ingresses from the hosts that are
 //     stored as "gateway:".
-//   - If you roll back to a checkpoint in which a host is stored as "gateway:", and an Ingress has taken the host
-//     since, another namespace's route can get it on resuming. tenants.hostOwners prevents that.
 //   - A tenant's listener does not isolate a host from the routes that name it on the Gateway's listeners. Those of the
 //     host's owner and of the Gateway's namespace keep working.
-//   - If a route's listener is deleted, and the remaining listeners refuse the route, the route releases its hosts. A
-//     route that names the deleted listener in sectionName keeps them.
 //   - If a host has its own entry in tenants.hostOwners, a rule must name that host. Its owner's wildcard does not
 //     serve it.
-//   - A host that Ingresses serve only through a wildcard moves to the Gateway as soon as a route of their namespace or
-//     of a guest names it. Create its protected routes first.
 //   - If neither a route nor its listener has a hostname, the route replaces the fleet's default backend for both HTTP
-//     and HTTPS, even if it only redirects. tenants.hostlessNamespaces does not apply to it. If two namespaces have
-//     such routes, their paths are ordered as on a shared host.
+//     and HTTPS. If two namespaces have such routes, their paths are ordered as on a shared host.
 //   - A new leader reads the owners from the checkpoint before it deploys a change. While that read fails, changes
 //     wait.
 package admit

@@ -31,8 +31,6 @@ const maxNamespaceCABytes = 1 << 20
 //
 // Limitations:
 //
-//   - A route and its policy have separate watches. If both are created together, the route can be deployed first,
-//     without verification.
 //   - After a rollback, a policy counts as new. Resuming counts the served Ingresses and routes first, and then the
 //     policies, smallest first. If the fleet is then too full for new routes, the policy is held, and its backends
 //     respond with 500. A tenant can bring a half-full fleet to that point by enlarging its served routes meanwhile.

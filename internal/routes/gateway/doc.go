@@ -13,8 +13,6 @@
 //     password is sent over HTTP.
 //   - If $host in auth-url leads to different Services for the hostnames of a route, the route's wildcard hostname
 //     responds with 403 for the hosts that other routes name.
-//   - If an edit of a Gateway names a new Secret whose type is not kubernetes.io/tls, the edit waits up to five seconds
-//     for that Secret to be read, even if it also revokes access.
 //   - A Gateway with spec.addresses loses its routes when the fleet gets a different address.
 //   - A GatewayClass with a parametersRef is not Accepted, but its Gateways are served. No class has the condition
 //     SupportedVersion.

@@ -22,8 +22,6 @@ import (
 //   - Locking proxy-read-timeout also limits proxy-send-timeout, and vice versa.
 //   - A host in a default auth-url is looked up in DNS, unless it names a Service.
 //   - An exempt route keeps the protections of its own Ingress, and its ServedRoute marks it as exempt.
-//   - The redirects of from-to-www-redirect have no protections. ACME challenges and the operator's default backend
-//     need no client certificate.
 
 // Defaults apply to all Ingresses and routes of a fleet. See docs/tasks/custom-templates.md#set-defaults-for-all-ingresses.
 type Defaults struct {
