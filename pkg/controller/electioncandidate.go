@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
@@ -24,9 +26,9 @@ import (
 // become the leader, for example because it cannot write a Lease.
 const reasonNoLeader = string(fleetstatus.ReasonNoLeader)
 
-// headStart is how long a replica that remembers no output leaves the election of a recreated template to the
-// others. The previous leader should win: the checkpoints were deleted with the template, but it still remembers the
-// served certificates and host owners.
+// headStart is how long a standby leaves the election of a recreated template to the previous leader, which remembers the
+// served certificates and the latest host owners. The checkpoints were deleted with the template. A replica that remembers
+// no owners waits twice as long.
 const headStart = 3 * time.Second
 
 // pinHeadStart is how long a standby stays out of the election after the pin has changed. The previous leader rolls
@@ -98,15 +100,30 @@ func (c *Controller) runElections(ctx context.Context) error {
 
 // electionDelay returns how long this replica leaves the next election to the previous leader. previous may be nil.
 func (c *Controller) electionDelay(previous *electionCandidate, template *v1alpha1.HAProxyTemplateConfig) time.Duration {
+	owners := &c.rendering.Served.Owners
+	isRecreated := c.succeedsAnother(template)
+	if previous != nil {
+		isRecreated = previous.template.UID != template.UID
+	}
+
 	switch {
-	case previous == nil:
-		return 0
-	case previous.template.UID != template.UID && c.rendering.Served.IsEmpty():
+	case isRecreated && owners.IsEmpty():
+		return 2 * headStart
+	case isRecreated && owners.IsFollowed():
 		return headStart
-	case previous.template.Pin() != template.Pin() && !previous.hasLed.Load():
+	case previous != nil && previous.template.Pin() != template.Pin() && !previous.hasLed.Load():
 		return pinHeadStart
 	}
 	return 0
+}
+
+// succeedsAnother reports whether nobody has led a template yet, although a Ready proxy is older. That tells a process that
+// has just started a recreated template from a first installation.
+func (c *Controller) succeedsAnother(template *v1alpha1.HAProxyTemplateConfig) bool {
+	pods, _ := c.replica.Pods.Pods()
+	return len(template.Status.Conditions) == 0 && slices.ContainsFunc(pods, func(p fleet.Pod) bool {
+		return !p.Status.NotReady && p.Created.Before(template.CreationTimestamp.Time)
+	})
 }
 
 // run takes part in leader election until ctx ends or the template's settings change. It

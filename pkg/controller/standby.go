@@ -17,6 +17,8 @@ const (
 	firstStandbyCheck = 30 * time.Second
 	// standbyCheckInterval bounds the cost of a standby while the fleet keeps changing.
 	standbyCheckInterval = 5 * time.Minute
+	// followInterval bounds how far the host owners that a standby remembers lag behind the newest checkpoint.
+	followInterval = 10 * time.Second
 )
 
 // checkWhileStandby validates the newest checkpoint from time to time, unless this process leads. The first check of its
@@ -47,6 +49,22 @@ func (c *Controller) checkWhileStandby(ctx context.Context) {
 		verdict, err := c.replica.Checker.Check(ctx, output, check.Standby)
 		if err == nil && verdict.Outcome != check.Unknown {
 			checked = name
+		}
+	}
+}
+
+// followWhileStandby keeps the host owners of the newest checkpoint in memory, unless this process leads. They then survive
+// if the checkpoints and the leader are lost together. It writes nothing, and returns when ctx ends.
+func (c *Controller) followWhileStandby(ctx context.Context) {
+	for delay := time.Second; backoff.Sleep(ctx, delay) == nil; delay = followInterval {
+		template := c.replica.Templates.Current()
+		if template == nil || c.term.Load() != nil {
+			continue
+		}
+
+		config := recovery.Config{Template: publish.SettingsFor(template).Template, Haptic: c.replica.Haptic, Core: c.replica.Kubernetes}
+		if err := c.rendering.Served.Owners.Follow(ctx, config); err != nil {
+			klog.FromContext(ctx).V(2).Info("Could not read the owners of hosts, will retry", "err", err)
 		}
 	}
 }

@@ -8,7 +8,8 @@
 //
 //  1. The operator assigns the host, in Options.HostOwners (assignedOwner).
 //  2. The host's own HTTPS or TLS listener refuses the routes of some namespaces (isRefused).
-//  3. The owner in the served output keeps the host while it names it (keepOwners).
+//  3. The owner in the served output keeps the host while it names it (keepOwners). If that output is outdated, the host
+//     may have moved since (unmovedHosts).
 //  4. No namespace gains a name that overlaps one of another namespace, unless the wildcard is a catch-all (overlapping).
 //  5. An object that was refused the host because of another namespace stays refused (earlierObstacle), unless that
 //     namespace had already deleted its objects (awaitsDeparture).

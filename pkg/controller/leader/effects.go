@@ -49,7 +49,7 @@ func (l *loop) readServed(ctx context.Context, e queue.ReadServed) queue.ServedR
 
 	served := l.served.load()
 	served.Table = found.Table
-	served, err = l.withUndone(ctx, served)
+	served, err = l.withOwners(ctx, served)
 	if err != nil {
 		return queue.ServedRead{Err: err}
 	}
@@ -209,9 +209,10 @@ func (l *loop) deploy(life lifetimes, e queue.Record) error {
 	}
 
 	l.store.Recorded()
-	l.served.storeReport(&e.Output.Routes)
+	l.served.storeRendered(e.Output)
 	l.knowsServed = true
 	l.checkpoints = recovery.Checkpoints{}
+	l.owners = inheritedOwners{}
 	return nil
 }
 
@@ -236,6 +237,9 @@ func (l *loop) reportState(ctx context.Context, report queue.QueueReport) {
 	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
 	l.updateState(report, isRecorded)
 	l.fleetReporter.SetState(l.state)
+	if isRecorded {
+		l.reportContestedHosts(ctx, &report)
+	}
 
 	if report.Blocked != nil {
 		l.gatewayWriter.Set(nil)

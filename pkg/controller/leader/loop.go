@@ -59,6 +59,9 @@ type loop struct {
 	// checkpoints are those of the predecessor, until this term deploys. nextInherit is the earliest retry of inheritServed.
 	checkpoints recovery.Checkpoints
 	nextInherit time.Time
+	// owners are kept for as long as checkpoints. audit is nil unless contested hosts have yet to be reported.
+	owners inheritedOwners
+	audit  *ownerAudit
 	// undone lists the outputs that a rollback has undone. It is empty unless this term resumes after a rollback.
 	undone fencing.History
 	// acceptedTemplates are the hashes of the revisions that were in force before this term.

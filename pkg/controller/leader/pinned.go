@@ -95,7 +95,8 @@ func (d *pinnedDriver) dropInheritedDelta(ctx context.Context) {
 // to the front of the pointer list.
 func (d *pinnedDriver) OnPinRecorded(output *fleet.Prepared) {
 	d.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
-	d.served.storeCheckpoint(output.Output, output.Output)
+	d.served.storeCheckpoint(output.Output)
+	d.served.Owners.record.Store(recordOf(output.Output))
 	d.deployed = &build.BuiltOutput{ID: output.OutputID(), Prepared: output, Table: contents.Of(output.Output, nil)}
 	close(d.recorded)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,19 +18,18 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 )
 
-// ServedMemory holds the certificates and host owners of the last output that this process deployed or inherited. It
+// ServedMemory holds the certificates of the last output that this process deployed or inherited. It
 // outlives the template, whose checkpoints are deleted with it. It is safe for concurrent use.
 type ServedMemory struct {
 	// get is a function, so that an inherited output is parsed only if a render needs it.
-	get atomic.Pointer[func() build.FleetContents]
+	get    atomic.Pointer[func() build.FleetContents]
+	Owners OwnerMemory
 }
 
-// IsEmpty reports whether the process has neither deployed nor inherited an output.
-func (m *ServedMemory) IsEmpty() bool { return m.get.Load() == nil }
-
-// load returns what is remembered. The result has no Table.
+// load returns what is remembered. The result has no Table and no Owners.
 func (m *ServedMemory) load() build.FleetContents {
 	if get := m.get.Load(); get != nil {
 		return (*get)()
@@ -37,16 +37,16 @@ func (m *ServedMemory) load() build.FleetContents {
 	return build.FleetContents{}
 }
 
-func (m *ServedMemory) storeReport(r *routes.StatusReport) {
-	served := build.FleetContents{Certificates: r.ServedCertificates, Owners: r.Owners}
+func (m *ServedMemory) storeRendered(o *build.BuiltOutput) {
+	m.Owners.storeRendered(o.ID.Checksum, o.Prepared.Output)
+	served := build.FleetContents{Certificates: o.Routes.ServedCertificates}
 	m.get.Store(new(func() build.FleetContents { return served }))
 }
 
-// storeCheckpoint takes the certificates and revisions from a checkpoint, which a pod has loaded, and the owners from
-// latest, which may be newer.
-func (m *ServedMemory) storeCheckpoint(o, latest *checkpoint.Output) {
+// storeCheckpoint takes the certificates and revisions from a checkpoint, which a pod has loaded.
+func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
 	m.get.Store(new(sync.OnceValue(func() build.FleetContents {
-		return build.FleetContents{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(latest), Deployed: routes.RevisionsOf(o)}
+		return build.FleetContents{Certificates: render.CertificatesOf(o), Deployed: routes.RevisionsOf(o)}
 	})))
 }
 
@@ -71,7 +71,7 @@ func (l *loop) inheritServed(ctx context.Context) {
 
 // inheritCheckpoints reads the previous leader's checkpoints, and passes them on:
 //
-//   - l.served gets the certificates and host owners, so that renders keep them.
+//   - l.served gets the certificates, and l.owners the host owners, so that renders keep them.
 //   - The publisher gets a parent for deltas, until this term has promoted a checkpoint.
 //   - The fleet gets the intended output, so that the pods that run it receive only the difference.
 //
@@ -87,10 +87,14 @@ func (l *loop) inheritCheckpoints(ctx context.Context) error {
 		return fmt.Errorf("reading the checkpoints: %w", err)
 	}
 
+	if err := l.inheritOwners(ctx, found); err != nil {
+		return fmt.Errorf("reading the owners of hosts: %w", err)
+	}
+
 	l.checkpoints = found
 	l.knowsServed = true
 	if output := found.Served(); output != nil {
-		l.served.storeCheckpoint(output, found.Latest())
+		l.served.storeCheckpoint(output)
 		l.publisher.InheritParent(output)
 	}
 
@@ -103,21 +107,43 @@ func (l *loop) inheritCheckpoints(ctx context.Context) error {
 	return nil
 }
 
-// withUndone adds the revisions and the host owners that a rollback has removed. Otherwise an older Ingress of another
-// namespace would get such a host on resuming. It reads the newest undone output that has a checkpoint.
-func (l *loop) withUndone(ctx context.Context, served build.FleetContents) (build.FleetContents, error) {
+// withOwners adds the inherited host owners, and the revisions and owners that a rollback has removed. Otherwise an older
+// Ingress of another namespace would get such a host on resuming.
+func (l *loop) withOwners(ctx context.Context, served build.FleetContents) (build.FleetContents, error) {
+	undone, err := l.readUndone(ctx)
+	if err != nil {
+		return build.FleetContents{}, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
+	}
+
+	served.Owners = l.owners.read()
+	if undone != nil {
+		served.Owners = routes.OwnersOf(undone).With(served.Owners)
+		served.Deployed = routes.RevisionsOf(undone).Union(served.Deployed)
+	}
+
+	losesUndone := len(l.undone) > 0 && undone == nil
+	l.auditOwners(served.Owners, served.Table != nil, losesUndone)
+	return served, nil
+}
+
+// readUndone returns the newest output that a rollback has undone and whose outcomes are stored, or nil. If its checkpoint
+// is damaged, it has only those.
+func (l *loop) readUndone(ctx context.Context) (*checkpoint.Output, error) {
+	listOutcomes := sync.OnceValues(func() ([]recovery.Outcomes, error) { return l.recovery.ListOutcomes(ctx) })
 	for _, entry := range l.undone {
 		output, err := l.recovery.LoadCheckpoint(ctx, fencing.Intent{PlanID: entry.PlanID, Checksum: entry.Checksum})
-		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && refusal.Cause != selection.CauseSnapshotChanged {
-			continue // this output has no usable checkpoint; CauseSnapshotChanged only means that the read raced with a write
-		}
-		if err != nil {
-			return build.FleetContents{}, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
+		refusal, isRefused := errors.AsType[*selection.Refusal](err)
+		if !isRefused || refusal.Cause == selection.CauseSnapshotChanged { // that cause only means that the read raced with a write
+			return output, err
 		}
 
-		served.Owners = routes.OwnersOf(output).With(served.Owners)
-		served.Deployed = routes.RevisionsOf(output).Union(served.Deployed)
-		return served, nil
+		stored, err := listOutcomes()
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(stored, func(o recovery.Outcomes) bool { return o.Checksum == entry.Checksum && o.Output != nil }); i >= 0 {
+			return stored[i].Output, nil
+		}
 	}
-	return served, nil
+	return nil, nil
 }

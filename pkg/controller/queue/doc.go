@@ -47,7 +47,7 @@
 //   - A route, ListenerSet or policy of a very large namespace needs room like a new one if it changes while no
 //     controller leads. A full fleet can therefore leave it out, even if it has not grown.
 //   - If the intent's delta is lost, a new leader reads the owners of hosts from the newest checkpoint. A host that is
-//     not in it goes to the oldest Ingress or route.
+//     not in it goes to the oldest Ingress or route, and is reported if it is contested.
 //   - Changes wait until a new leader can read the checkpoints.
 //   - A new leader deploys an edit that would break a path if the earlier revision is lost, or if only its hash was
 //     stored.

@@ -59,8 +59,8 @@ type Checkpoints struct {
 // Served returns the intent's checkpoint, or else the newest one, or nil.
 func (s Checkpoints) Served() *checkpoint.Output { return cmp.Or(s.Intended, s.newest) }
 
-// Latest is like Served, but prefers an output that only a delta stores. No pod may have loaded it.
-func (s Checkpoints) Latest() *checkpoint.Output { return cmp.Or(s.rebuilt, s.Served()) }
+// OfIntent returns the intended output, or nil. If only a delta stores it, no pod may have loaded it.
+func (s Checkpoints) OfIntent() *checkpoint.Output { return cmp.Or(s.Intended, s.rebuilt) }
 
 // ReadCheckpoints reads and verifies the newest checkpoint and the one that the intent names, or else the intent's delta.
 //
@@ -152,16 +152,22 @@ func ReadNewest(ctx context.Context, config Config, known string) (name string, 
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
 	r := &Recovery{config: config}
-	ordinary, err := r.getHAProxyCfg(ctx, checkpoint.OrdinaryName(config.Template.Name))
-	if err != nil || selection.ValidateOrdinaryOutput(config.Template, ordinary) != nil {
+	pointers, err := r.readPointers(ctx)
+	if err != nil || len(pointers) == 0 || pointers[0].Name == known {
 		return "", nil, err
-	}
-
-	pointers, _ := convert.PointersAndPods(ordinary)
-	if len(pointers) == 0 || pointers[0].Name == known {
-		return "", nil, nil
 	}
 
 	output, err := r.readVerified(ctx, config.Template, pointers, pointers[0])
 	return pointers[0].Name, output, err
+}
+
+// readPointers returns none unless the template has a valid ordinary output.
+func (r *Recovery) readPointers(ctx context.Context) ([]checkpoint.Pointer, error) {
+	ordinary, err := r.getHAProxyCfg(ctx, checkpoint.OrdinaryName(r.config.Template.Name))
+	if err != nil || selection.ValidateOrdinaryOutput(r.config.Template, ordinary) != nil {
+		return nil, err
+	}
+
+	pointers, _ := convert.PointersAndPods(ordinary)
+	return pointers, nil
 }

@@ -48,6 +48,9 @@ const (
 	// EventRepaired means that the leader has published a damaged checkpoint again. It is also
 	// emitted on the RetainedCheckpoint.
 	EventRepaired = "CheckpointRepaired"
+	// EventOwnersLost means that a new leader could not find out who last owned the contested hosts in the message.
+	// It is also emitted on the DeploymentIntent.
+	EventOwnersLost = "HostOwnersLost"
 	// EventPodFailed means that a proxy pod rejected a configuration, or that three attempts in a row to
 	// apply one failed. Failed attempts do not count for a pod that is terminating, or that is starting
 	// and less than two minutes old.
