@@ -41,7 +41,7 @@ func TestAdvice_KeepsConnectionFlags(t *testing.T) {
 	flags := []string{"--kubeconfig", kubeconfig, "--context", "production", "--as", "ann"}
 
 	for _, command := range []string{
-		"pause" + unattended, "status", "rollback", "rollback " + f.Predecessor.Name + unattended, "routes ledger.test", "history --site ledger.test",
+		"pause" + unattended, "status", "rollback", "rollback " + f.Predecessor.Name + " --reopen" + unattended, "routes ledger.test", "history --site ledger.test",
 	} {
 		args := slices.Concat(strings.Fields("kubectl-retained "+command+" -n edge --token hunter2"), flags)
 		_, out, errOut := runPlugin(t, "", args...)

@@ -162,7 +162,7 @@ func TestOnCall_RoleAllowsAllPreviews(t *testing.T) {
 	c.expect("diff "+earlier+" "+c.Newest.Name, "+shop.example")
 	c.expect("diff -f -", "x.example")
 	c.expect("history", "No change records")
-	c.expect("rollback "+earlier+unattended, "Set the pin")
+	c.expect("rollback "+earlier+" --reopen"+unattended, "Set the pin")
 	c.expect("resume"+unattended, "Removed the pin", "!could not be previewed")
 	c.Template.Spec.Recovery.Strict = true
 	c.expect("diff -f -", "x.example")
@@ -194,7 +194,7 @@ func TestOnCall_NameIsTheOnlyIdentifier(t *testing.T) {
 
 	c.expect("rollback "+checksum, "none matches")
 	c.expect("diff "+hash+" "+c.Newest.Name, "--- "+name+":")
-	for _, command := range []string{"rollback", "rollback " + hash + unattended, "pause", "status", "verify", "resume" + unattended} {
+	for _, command := range []string{"rollback", "rollback " + hash + " --reopen" + unattended, "pause", "status", "verify", "resume" + unattended} {
 		c.expect(command, name, "!"+checksum)
 	}
 }
@@ -365,7 +365,7 @@ func TestOnCall_Hints(t *testing.T) {
 
 func TestOnCall_Reason(t *testing.T) {
 	c := newOnCall(t)
-	rollback := "rollback " + c.Predecessor.Name + unattended
+	rollback := "rollback " + c.Predecessor.Name + " --reopen" + unattended
 	c.expect("pause --reason=INC-1\x1b"+unattended, "Set the pin")
 	c.expect("pause --reason=other"+unattended, "INC-1?", "not recorded")
 	c.expect(rollback, "Set the pin")

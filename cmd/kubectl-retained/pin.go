@@ -42,9 +42,10 @@ needs a missing Service. It then lists the affected routes, asks for
 confirmation, and waits for the proxies. It also works if only the recovery
 controller runs.
 
-With --yes, the command exits with 3 if the rollback weakens access, replaces a
-password file or a client CA, or restores a reference without its
-ReferenceGrant. Add --reopen to accept that.
+With --yes, the command exits with 3 if the rollback may widen access: it
+weakens a protection, replaces a password file or a CA, restores a route, host
+or reference that was withdrawn, or cannot be compared, as with a custom
+template. It then prints the command with --reopen, which accepts that.
 
 A rollback restores the proxies' configuration, not the cluster's objects.` + pinHelp
 
@@ -97,7 +98,7 @@ func newRollbackCommand(o *options) *cobra.Command {
 		Args: cobra.MaximumNArgs(1), ValidArgsFunction: o.completeCheckpoints(1),
 	}
 	reason := addReasonFlag(cmd)
-	reopen := cmd.Flags().Bool("reopen", false, "With --yes, roll back even if that undoes a revocation or a protection.")
+	reopen := cmd.Flags().Bool("reopen", false, "With --yes, roll back even if that may widen access.")
 	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, args []string) error {
 		c.Reason = *reason
 		c.Reopen = *reopen

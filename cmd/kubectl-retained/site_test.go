@@ -214,7 +214,7 @@ func TestOnCall_NamesEditsOfServices(t *testing.T) {
 func TestRollback_DoesNotNeedChangeLog(t *testing.T) {
 	f := newSiteFleet(t)
 	f.hangs = true
-	f.expect("rollback "+f.Predecessor.Name+unattended, "Edits of Services are not known", "Set the pin")
+	f.expect("rollback "+f.Predecessor.Name+" --reopen"+unattended, "Edits of Services are not known", "Set the pin")
 }
 
 func TestDiff_OfMomentsNamesEditsOfServices(t *testing.T) {

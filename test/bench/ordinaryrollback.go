@@ -81,7 +81,7 @@ func (r *ordinaryRun) awaitLastCheckpoint(ctx context.Context) (string, error) {
 func (r *ordinaryRun) timeRollback(ctx context.Context, name string, want expectation) (float64, error) {
 	began := time.Now()
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return r.runPlugin(ctx, "rollback", name) })
+	group.Go(func() error { return r.runPlugin(ctx, "rollback", name, "--reopen") })
 	seconds := make([]float64, len(r.proxyPods))
 	for i := range r.proxyPods {
 		group.Go(func() error {

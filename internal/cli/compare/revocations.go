@@ -1,12 +1,17 @@
 package compare
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Reference is the use of an object in another namespace, which needs a ReferenceGrant.
@@ -64,4 +69,76 @@ func (c *Comparison) ReplacesCredential(file string) bool {
 		}
 	}
 	return false
+}
+
+// ReplacedVerifications returns the objects whose backends the second output verifies with CAs or a hostname that the first
+// one has replaced, or has lost so that the route is closed. It omits the backends that the first one does not verify or have.
+func (c *Comparison) ReplacedVerifications() []model.Object {
+	withoutID := func(backend string) string { return strings.TrimSuffix(backend, rows.VerificationID(backend)) }
+	verified := sets.New[string]()
+	for backend := range c.from.backends {
+		if rows.IsVerified(backend) {
+			verified.Insert(withoutID(backend))
+		}
+	}
+
+	outcomes := c.from.outcomes()
+	found := sets.New[model.Object]()
+	for _, r := range c.to.Routes {
+		backend := r.Row.Backend
+		if !rows.IsVerified(backend) || c.from.backends[backend] != "" {
+			continue
+		}
+		if verified.Has(withoutID(backend)) || hasProblem(outcomes[r.Object], model.ReasonBackendTLSInvalid) {
+			found.Insert(r.Object)
+		}
+	}
+	return sortedKeys(found)
+}
+
+// WithdrawnRoutes describes the routes of the second output that the first one lacks although it has their objects
+// unchanged. Someone other than the tenant has then withdrawn them, for example with a listener's allowedRoutes.
+func (c *Comparison) WithdrawnRoutes() (lines []string) {
+	fromOutcomes := c.from.outcomes()
+	toOutcomes := c.to.outcomes()
+	for _, key := range source.KeysOf(c.to.routes, nil) {
+		r := c.to.routes[key]
+		from, exists := fromOutcomes[r.Object]
+		isUnchanged := exists && from.Digest == toOutcomes[r.Object].Digest
+
+		// The paths of an Ingress can be spelled differently because of its namespace's other Ingresses.
+		dependsOnOthers := isOfGateway(r.Object) || hasProblem(from, model.ReasonHostTaken)
+		if isUnchanged && dependsOnOthers && c.from.routes[key] == nil && !r.IsClosed() {
+			lines = append(lines, fmt.Sprintf("%s has lost %s", r.Object, r.Name))
+		}
+	}
+	return lines
+}
+
+// MovedHosts describes the hosts that the second output takes from one namespace, and gives to another.
+func (c *Comparison) MovedHosts() (lines []string) {
+	for _, host := range source.KeysOf(c.from.byHost, nil) {
+		from := sets.New(c.from.namespacesOf(host)...)
+		to := sets.New(c.to.namespacesOf(host)...)
+		losing := sets.List(from.Difference(to))
+		gaining := sets.List(to.Difference(from))
+		if len(losing) > 0 && len(gaining) > 0 {
+			lines = append(lines, fmt.Sprintf("%s goes from namespace %s to %s", host, strings.Join(losing, ", "), strings.Join(gaining, ", ")))
+		}
+	}
+	return lines
+}
+
+// outcomes is empty if the output has none that can be read.
+func (x *index) outcomes() map[model.Object]routes.StoredObject {
+	_, all, _ := routes.DecodeOutcomes(string(x.Files[plan.OutcomesPath]))
+	byObject := make(map[model.Object]routes.StoredObject, len(all))
+	for _, stored := range all {
+		byObject[stored.Object] = stored
+	}
+	return byObject
+}
+
+func hasProblem(o routes.StoredObject, reason model.Reason) bool {
+	return slices.ContainsFunc(o.Problems, func(p routes.StoredProblem) bool { return p.Reason == string(reason) })
 }

@@ -146,7 +146,7 @@ save gateway
 checkpoint=$(kube -n edge get retainedcheckpoints --field-selector status.state=Recoverable -o jsonpath='{.items[0].metadata.name}')
 kube delete -f $inputs/delta.yaml
 settle delta.example diff "$checkpoint"
-plugin rollback "$checkpoint" --reason=frozen --yes
+plugin rollback "$checkpoint" --reason=frozen --yes --reopen
 await is_settled
 sleep 10
 save pinned

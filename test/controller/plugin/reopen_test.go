@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 func putOpaqueSecret(s *Tenants, key, field, content string) {
@@ -72,12 +73,33 @@ func TestRollback_UndoesRevocationOnlyWithReopen(t *testing.T) {
 		s.SetListeners(TenantListener,
 			"{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{namespace: shop, name: tls}]}, allowedRoutes: {namespaces: {from: All}}}")
 	}
+	denyList := func(address string) step {
+		return func(s *Tenants) {
+			s.Spec.Ingress.RequestRules = `http-request deny if { src,map_ip({{ mapPath "denied.map" }}) -m found }`
+			s.Spec.Maps = map[string]v1alpha1.Template{"denied.map": {Template: address + " denied\n"}}
+			s.Apply()
+		}
+	}
+	addRule := func(s *Tenants) {
+		s.Spec.Ingress.RequestRules = "http-request deny if { path /admin }"
+		s.Apply()
+	}
+	withoutCheckpoint := func(s *Tenants) {
+		s.FailRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "haproxycfgs" && c.Verb == "create" })
+		password("users", "ann")(s)
+	}
+	closeListener := func(s *Tenants) { s.SetListeners("{name: http, protocol: HTTP, port: 80}") }
+	moveHost := func(s *Tenants) {
+		s.Remove("Ingress", "wiki/web")
+		s.SetRules("blog/wiki", "[]", "wiki.example/")
+	}
 	revokeGrant := remove("ReferenceGrant", "api/shop")
 
 	const (
-		passwords = "earlier passwords or client CAs: Secret wiki/users of Ingress wiki/web"
-		clientCAs = "earlier passwords or client CAs: Secret wiki/ca of Ingress wiki/web"
-		warning   = "passwords and CA bundles that return"
+		passwords  = "earlier passwords or client CAs: Secret wiki/users of Ingress wiki/web"
+		clientCAs  = "earlier passwords or client CAs: Secret wiki/ca of Ingress wiki/web"
+		backendCAs = "earlier backend CAs or hostname: HTTPRoute shop/web"
+		warning    = "passwords and CA bundles that return"
 	)
 	for name, tc := range effort.Cases(map[string]struct {
 		prepare, change step
@@ -85,21 +107,33 @@ func TestRollback_UndoesRevocationOnlyWithReopen(t *testing.T) {
 		// refusal is a part of the error. If it is empty, the rollback must succeed and print warning.
 		refusal, warning string
 	}{
-		"protected path":          {prepare: open, change: password("users", "ann"), refusal: "Ingress wiki/web: Authenticated"},
-		"changed password":        {prepare: password("users", "ann"), change: password("users", "bob"), refusal: passwords},
-		"other password file":     {prepare: password("users", "ann"), change: password("staff", "bob"), refusal: passwords},
-		"deleted password file":   {prepare: password("users", "ann"), change: remove("Secret", "wiki/users"), refusal: passwords},
-		"changed client CA":       {prepare: clientCA, change: clientCA, refusal: clientCAs},
-		"deleted client CA":       {prepare: clientCA, change: remove("Secret", "wiki/ca"), refusal: clientCAs},
-		"grant of a Service":      {prepare: (*Tenants).RouteShopToAPI, change: revokeGrant, refusal: "HTTPRoute shop/web uses Service api/web without"},
-		"grant of a certificate":  {prepare: foreignCertificate, change: remove("ReferenceGrant", "shop/edge"), refusal: "Gateway edge/public uses Secret shop/tls without"},
-		"unreadable grants":       {prepare: (*Tenants).RouteShopToAPI, change: revokeGrant, hidesGrants: true, warning: "whether the ReferenceGrants"},
-		"deleted granted route":   {prepare: (*Tenants).RouteShopToAPI, change: remove("HTTPRoute", "shop/web"), warning: "!without their"},
-		"deleted route":           {prepare: nothing, change: remove("HTTPRoute", "shop/web"), warning: "HTTPRoute shop/web"},
-		"deleted with a password": {prepare: password("users", "ann"), change: remove("Ingress", "wiki/web"), warning: warning},
-		"deleted with a CA":       {prepare: clientCA, change: remove("Ingress", "wiki/web"), warning: warning},
-		"password was dropped":    {prepare: password("users", "ann"), change: open, warning: warning},
-		"backend CA":              {prepare: backendCA, change: backendCA, warning: warning},
+		"protected path":            {prepare: open, change: password("users", "ann"), refusal: "Ingress wiki/web: Authenticated"},
+		"changed password":          {prepare: password("users", "ann"), change: password("users", "bob"), refusal: passwords},
+		"other password file":       {prepare: password("users", "ann"), change: password("staff", "bob"), refusal: passwords},
+		"deleted password file":     {prepare: password("users", "ann"), change: remove("Secret", "wiki/users"), refusal: passwords},
+		"changed client CA":         {prepare: clientCA, change: clientCA, refusal: clientCAs},
+		"deleted client CA":         {prepare: clientCA, change: remove("Secret", "wiki/ca"), refusal: clientCAs},
+		"grant of a Service":        {prepare: (*Tenants).RouteShopToAPI, change: revokeGrant, refusal: "HTTPRoute shop/web uses Service api/web without"},
+		"grant of a certificate":    {prepare: foreignCertificate, change: remove("ReferenceGrant", "shop/edge"), refusal: "Gateway edge/public uses Secret shop/tls without"},
+		"unreadable grants":         {prepare: (*Tenants).RouteShopToAPI, change: revokeGrant, hidesGrants: true, refusal: "whether the ReferenceGrants"},
+		"deleted granted route":     {prepare: (*Tenants).RouteShopToAPI, change: remove("HTTPRoute", "shop/web"), warning: "!without their"},
+		"deleted route":             {prepare: nothing, change: remove("HTTPRoute", "shop/web"), warning: "HTTPRoute shop/web"},
+		"deleted with a password":   {prepare: password("users", "ann"), change: remove("Ingress", "wiki/web"), warning: warning},
+		"deleted with a CA":         {prepare: clientCA, change: remove("Ingress", "wiki/web"), warning: warning},
+		"password was dropped":      {prepare: password("users", "ann"), change: open, warning: warning},
+		"changed backend CA":        {prepare: backendCA, change: backendCA, refusal: backendCAs},
+		"deleted backend CA":        {prepare: backendCA, change: remove("ConfigMap", "shop/ca"), refusal: backendCAs},
+		"deleted policy":            {prepare: backendCA, change: remove("BackendTLSPolicy", "shop/web"), warning: warning},
+		"deleted verified route":    {prepare: backendCA, change: remove("HTTPRoute", "shop/web"), warning: warning},
+		"deleted verified Service":  {prepare: backendCA, change: remove("Service", "shop/web"), warning: "missing Services"},
+		"deleted only certificate":  {prepare: open, change: remove("Ingress", "wiki/web"), warning: "!not checked"},
+		"added rule":                {prepare: nothing, change: addRule, refusal: "access rules in the global settings and frontends"},
+		"changed map of a rule":     {prepare: denyList("192.0.2.1"), change: denyList("192.0.2.2"), refusal: "maps/denied.map"},
+		"unchanged map of a rule":   {prepare: denyList("192.0.2.1"), change: remove("HTTPRoute", "shop/web"), warning: "!not checked"},
+		"change without checkpoint": {prepare: open, change: withoutCheckpoint, refusal: "no usable checkpoint"},
+		"namespace not admitted":    {prepare: nothing, change: closeListener, refusal: "HTTPRoute shop/web has lost"},
+		"moved host":                {prepare: open, change: moveHost, refusal: "wiki.example goes from namespace blog to wiki"},
+		"no change":                 {prepare: nothing, change: nothing, warning: "Nothing changes"},
 	}) {
 		t.Run(name, func(t *testing.T) {
 			RunGateways(t, func(t *testing.T, s *Tenants) {
@@ -173,7 +207,7 @@ func TestRollback_NamesNoCertificateForPassedThroughHost(t *testing.T) {
 
 			var text strings.Builder
 			s.Must((&pin.Command{Cluster: s.GatewayCluster(), DryRun: true, Out: &text}).Rollback(t.Context(), earlier))
-			ExpectPreview(t, text.String(), "TLSRoute db/web:\n  * added ", "HTTPRoute shop/web:\n  * Secret edge/tls: changed", "!, TLSRoute db/web", "!certificate: ", "!certificate for db", "!spec.tls")
+			ExpectPreview(t, text.String(), "TLSRoute db/web:\n  * added ", "HTTPRoute shop/web:\n  * Secret edge/tls: changed", "!, TLSRoute db/web", "!certificate: ", "!certificate for db", "!spec.tls", "!--reopen")
 		})
 	}
 }

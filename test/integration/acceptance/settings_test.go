@@ -69,7 +69,7 @@ func TestSettings_StoredBadValuesStopNeitherNewProxyNorRollback(t *testing.T) {
 		return nil
 	})
 
-	rollback := owncluster.Command(t.Context(), "kubectl-retained", "rollback", "-n", s.namespace, checkpoint.ViewName(first.Name), "--yes")
+	rollback := owncluster.Command(t.Context(), "kubectl-retained", "rollback", "-n", s.namespace, checkpoint.ViewName(first.Name), "--yes", "--reopen")
 	if out, err := rollback.CombinedOutput(); err != nil {
 		t.Fatalf("rolling back: %v\n%s", err, out)
 	}

@@ -70,7 +70,7 @@ func (s *scenario) rollBackGateway(mistake func(), sites ...*site) (repair func(
 	must(s.t, sites[0].app.replaceEndpoint(s.t.Context(), s.cluster, s.backendIP))
 	sites[0].app.stopOldEndpoints(0)
 
-	s.rollBack(good, s.served(sites...))
+	s.rollBack(good, s.served(sites...), "--reopen") // the plugin cannot tell the mistake from a revocation
 	s.traffic.add(sites...)
 	s.restartControllers(nil)
 	s.awaitPinned()

@@ -80,7 +80,7 @@ func listenerSetRecreated(s *scenario) (repair func()) {
 	// 4. A rollback restores the site of a deleted set.
 	s.remove(listenerSets, tenant, shop.name)
 	s.awaitDown(shop)
-	s.rollBack(good, s.served(shop))
+	s.rollBack(good, s.served(shop), "--reopen") // the route still exists, and has lost its listener
 	s.traffic.add(shop)
 	s.awaitPinned()
 

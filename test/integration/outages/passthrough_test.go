@@ -56,6 +56,7 @@ func tlsPassthrough(s *scenario) (repair func()) {
 	// 2. The route is deleted, and a rollback restores it.
 	s.remove(tlsRoutes, tenant, vault.name)
 	s.awaitDown(vault)
+	s.currentCheckpoint()
 	s.rollBack(good, s.served(vault))
 	s.awaitPinned()
 	s.putTLSRoute(vault)

@@ -53,6 +53,7 @@ func rollbackAfterPrune(s *scenario) (repair func()) {
 		s.put(ingresses, later.manifest())
 	}
 	s.await("the last change is served", s.served(later))
+	s.currentCheckpoint()
 	must(s.t, shop.app.replaceEndpoint(s.t.Context(), s.cluster, s.backendIP))
 	shop.app.stopOldEndpoints(0)
 
@@ -86,7 +87,7 @@ func rollbackOfValidTemplate(s *scenario) (repair func()) {
 	s.awaitStatus(shop, http.StatusForbidden)
 	s.awaitNormal("the fleet reports no problem")
 
-	s.rollBack(good, s.served(shop))
+	s.rollBack(good, s.served(shop), "--reopen") // the rollback removes a rule that denies requests
 	s.traffic.add(shop)
 	stopRequests := s.requestWithoutFailures(shop)
 	s.restartControllers(nil)
@@ -132,7 +133,7 @@ func rollbackWithoutControllers(s *scenario) (repair func()) {
 		}
 		s.rollBack(good, func(ctx context.Context) error {
 			return errors.Join(s.checkRolledOut(ctx, proxyDeployment), s.served(shop)(ctx))
-		})
+		}, "--reopen") // the last change cannot be compared
 		s.awaitNotServed(added)
 		s.rollOut(shop)
 	})
@@ -330,12 +331,13 @@ func (s *scenario) resume() {
 }
 
 // rollBack returns the fleet to a checkpoint, and reports the time from the start of the command until served succeeds.
-func (s *scenario) rollBack(name string, served func(ctx context.Context) error) {
+// Without the flag --reopen, the fleet's current configuration must have a checkpoint.
+func (s *scenario) rollBack(name string, served func(ctx context.Context) error, flags ...string) {
 	s.t.Helper()
 	began := time.Now()
 	var err error
 	var command sync.WaitGroup
-	command.Go(func() { _, err = s.plugin("rollback", name, "--yes") })
+	command.Go(func() { _, err = s.plugin(append([]string{"rollback", name, "--yes"}, flags...)...) })
 	if s.await("the rollback is served", served) {
 		s.report("%.1f s from the command until every proxy had sent a good response", time.Since(began).Seconds())
 	}

@@ -90,7 +90,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.await("a change is served after the upgrade", s.served(later))
 		s.currentCheckpoint()
 
-		s.rollBack(beforeUpgrade, s.served(shop))
+		s.rollBack(beforeUpgrade, s.served(shop), "--reopen") // the releases have different rules
 		s.awaitNotServed(later)
 		s.resume()
 		s.keepServing(later)

@@ -43,7 +43,7 @@ type Command struct {
 	Template string
 	// Reason explains a pause or a rollback. If it is empty, a pinned fleet keeps its reason.
 	Reason string
-	// Reopen lets a rollback undo a revocation or a protection although nobody is asked.
+	// Reopen lets a rollback that may widen access proceed although nobody is asked.
 	Reopen bool
 	DryRun bool
 	// Timeout limits the wait for the result. Zero means not to wait.
@@ -124,9 +124,9 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 
 	fmt.Fprint(c.Out, edits.List, edits.Caveat)
 	c.printf(whilePinned)
-	needsReopen := len(shown.reopened) > 0 && !c.Reopen
+	needsReopen := shown.mayReopen() && !c.Reopen
 	if needsReopen && c.DryRun {
-		c.printf("This rollback reopens access, so --yes also requires --reopen.")
+		c.printf("This rollback may reopen access, so --yes also requires --reopen.")
 	}
 
 	if proceed, err := c.approve(ctx, f, shown.target.Name, "Roll back"); !proceed {

@@ -42,6 +42,7 @@ func newWorld(t *testing.T) *world {
 	w.server = w.WithoutAPI(t)
 	w.Out = &w.out
 	w.Timeout = time.Minute
+	w.Reopen = true // the checkpoints are from a custom template
 	var mu sync.Mutex
 	w.Cluster = clitest.ClusterOf(t, http.HandlerFunc(func(response http.ResponseWriter, r *http.Request) {
 		mu.Lock()
@@ -94,6 +95,7 @@ func TestRollback(t *testing.T) {
 		writes  int
 	}{
 		"applied":           {func(*world) {}, "Done", 1},
+		"custom template":   {func(w *world) { w.Reopen = false }, "not from the built-in template\nTo accept that, run:", 0},
 		"conflict":          {func(w *world) { w.patchCodes = []int{http.StatusConflict} }, "Done", 1},
 		"rejected":          {func(w *world) { w.result = fleetstatus.PinUnusable }, ErrFailed.Error(), 1},
 		"timeout":           {func(w *world) { w.Timeout = time.Nanosecond }, ErrUnconfirmed.Error(), 1},
@@ -118,6 +120,15 @@ func TestRollback(t *testing.T) {
 				t.Errorf("%d writes, want %d; error: %v", w.writes, tc.writes, err)
 			}
 		})
+	}
+}
+
+func TestRollback_ToRunningCheckpointNeedsNoReopen(t *testing.T) {
+	w := newWorld(t)
+	w.Reopen = false
+
+	if err := w.Rollback(t.Context(), checkpoint.ViewName(w.Newest.Name)); err != nil || w.writes != 1 {
+		t.Errorf("%d writes, want 1; error: %v", w.writes, err)
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/cli/source/content"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -35,6 +34,9 @@ type effects struct {
 	// reopened describes the revocations and protections that the rollback is known to undo.
 	reopened []string
 }
+
+// mayReopen reports whether the rollback is known to reopen access, or could not be shown not to.
+func (e *effects) mayReopen() bool { return len(e.reopened)+len(e.UncheckedAccess) > 0 }
 
 // addsRiskTo reports whether e has a warning that is not among the effects already shown.
 func (e *effects) addsRiskTo(shown *effects) bool {
@@ -98,10 +100,7 @@ func (f *fleet) findTarget(ref string) (*views.RetainedCheckpoint, error) {
 
 // effectsOf compares the target with the running checkpoint. verifiedTarget is the result of withSecretsVerified.
 // Only an unreadable plan of the target is an error. Other failures are listed as not checked, so that they cannot prevent
-// a rollback.
-//
-// A deleted public route appears only as a route that returns, and a rule in a custom backend or map only as a part that
-// differs.
+// a rollback. A deleted public route appears only as a route that returns.
 func (c *Command) effectsOf(ctx context.Context, f *fleet, target, verifiedTarget *views.RetainedCheckpoint) (*effects, error) {
 	// 1. Read both checkpoints, and compare their outputs.
 	targetPlan, err := content.Plan(f.report.Input, target)
@@ -126,21 +125,27 @@ func (c *Command) effectsOf(ctx context.Context, f *fleet, target, verifiedTarge
 	}
 
 	// 2. List what the comparison misses.
-	e.NotChecked = append(e.NotChecked, unchecked...)
+	for _, text := range unchecked {
+		e.SkipAccess("%s", text)
+	}
 	if err := cmp.Or(runningErr, targetErr); err != nil {
-		e.Skip("the configuration, Services, certificates and files: %v", err)
+		e.SkipAccess("the configuration, Services, certificates and files: %v", err)
 	}
 	certificates := verifiedTarget.Status.Certificates
 	if certificates != nil && certificates.Unreadable > 0 {
 		e.Skip("the expiry of %d certificates that could not be read", certificates.Unreadable)
 	}
-	e.noteUncheckedAccess(runningPlan, targetPlan)
+	e.SkipUnjudgedRules()
+	if f.isIntended(target) {
+		e.UncheckedAccess = nil // the fleet keeps its configuration
+	}
 
 	// 3. Warn of the risks of returning to an earlier state.
 	e.reopened = slices.Clone(e.Warnings[compare.WeakenedWarning])
 	e.warnOfCredentials(runningPlan, targetPlan)
+	e.warnOfWithdrawnAccess()
 	if err := e.warnOfRevokedGrants(ctx, c.Cluster); err != nil {
-		e.Skip("whether the ReferenceGrants of the returning routes still exist: %v", err)
+		e.SkipAccess("whether the ReferenceGrants of the returning routes still exist: %v", err)
 	}
 
 	e.warnOfKeys(runningOutput, targetOutput, targetPlan)
@@ -151,15 +156,6 @@ func (c *Command) effectsOf(ctx context.Context, f *fleet, target, verifiedTarge
 		e.Skip("whether the checkpoint's Services still exist: %v", err)
 	}
 	return e, nil
-}
-
-// noteUncheckedAccess lists the access rules that the comparison cannot see, because it reads only the Ingress library's maps.
-func (e *effects) noteUncheckedAccess(runningPlan, targetPlan *plan.Plan) {
-	if !rows.Maps(targetPlan.Maps).AreOfLibrary() {
-		e.Skip("access, because the checkpoint is not from the built-in template")
-	} else if !slices.Equal(coreDigests(runningPlan), coreDigests(targetPlan)) {
-		e.Skip("access rules in the global settings and frontends, which differ")
-	}
 }
 
 func (e *effects) warnOfGatewayAccess() {
@@ -296,16 +292,6 @@ func findRunning(f *fleet) (p *plan.Plan, name string, unchecked []string) {
 		return p, v.Name, unchecked
 	}
 	return &plan.Plan{}, "", []string{"the current configuration, which has no usable checkpoint"}
-}
-
-// coreDigests returns the digests of the global settings and frontends.
-func coreDigests(p *plan.Plan) (digests []string) {
-	for _, s := range p.Sections {
-		if s.Kind == plan.SectionCore {
-			digests = append(digests, s.TextDigest)
-		}
-	}
-	return digests
 }
 
 // returningCredentials returns the secret files and CA bundles that a rollback would bring back or change. It needs no

@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// refuseToReopen returns the error of an unattended rollback that would undo a revocation. It has the command that does so.
+// refuseToReopen returns the error of an unattended rollback that may widen access. It has the command that accepts that.
 func (c *Command) refuseToReopen(f *fleet, e *effects) error {
 	args := []string{"retained", "rollback", "-n", f.intent.Namespace, e.target.Name, "--template", f.intent.Name, "--yes", "--reopen"}
 	if c.Reason != "" {
@@ -32,7 +32,13 @@ func (c *Command) refuseToReopen(f *fleet, e *effects) error {
 	}
 
 	var text strings.Builder
-	compare.WriteSection(&text, "nothing was changed, because the rollback reopens access", e.reopened, maxLines)
+	unchecked := "nothing was changed, because the rollback may reopen access; not checked"
+	if len(e.reopened) > 0 {
+		compare.WriteSection(&text, "nothing was changed, because the rollback reopens access", e.reopened, maxLines)
+		unchecked = "Not checked"
+	}
+
+	compare.WriteSection(&text, unchecked, e.UncheckedAccess, maxLines)
 	return fmt.Errorf("%sTo accept that, run:\n  %s", &text, c.Cluster.Kubectl.Command(args...))
 }
 
@@ -43,18 +49,31 @@ func (e *effects) warnOfCredentials(runningPlan, targetPlan *plan.Plan) {
 		e.Warn("earlier passwords and CA bundles that return", e.Describe(file))
 
 		isRunning := slices.ContainsFunc(runningPlan.Files, func(f plan.File) bool { return f.Path == file })
-		if (isRunning || e.ReplacesCredential(file)) && !verifiesOnlyBackends(e.targetOutput, file) {
+		switch {
+		case !isRunning && !e.ReplacesCredential(file):
+		case verifiesOnlyBackends(e.targetOutput, file):
+			e.reopened = append(e.reopened, "earlier backend CAs: "+e.Describe(file))
+		default:
 			e.reopened = append(e.reopened, "earlier passwords or client CAs: "+e.Describe(file))
 		}
 	}
+
+	// The library names a backend CA by its content, so a replaced one is another file.
+	for _, o := range e.ReplacedVerifications() {
+		e.Warn("backends that are verified with earlier CAs or an earlier hostname", o.String())
+		e.reopened = append(e.reopened, "earlier backend CAs or hostname: "+o.String())
+	}
 }
 
-// verifiesOnlyBackends reports whether a file is a CA of the Ingress library's backends, or is named only by server lines.
-func verifiesOnlyBackends(output *compare.Side, file string) bool {
-	if plan.IsBackendCA(file) {
-		return true
-	}
+// warnOfWithdrawnAccess names the hosts and routes that return to a namespace from which others have taken them.
+func (e *effects) warnOfWithdrawnAccess() {
+	withdrawn := e.WithdrawnRoutes()
+	e.Warn("routes that return although a Gateway or the operator has withdrawn them", withdrawn...)
+	e.reopened = slices.Concat(e.reopened, withdrawn, e.MovedHosts()) // the comparison has warned of those hosts
+}
 
+// verifiesOnlyBackends reports whether a file is named only by server lines.
+func verifiesOnlyBackends(output *compare.Side, file string) bool {
 	isUsed := false
 	for _, text := range output.Files {
 		for line := range strings.Lines(string(text)) {
