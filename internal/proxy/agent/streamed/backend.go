@@ -119,6 +119,8 @@ type index struct {
 	byNamespace map[string][]*backend
 	// http2 has the backends whose pods are checked. See runChecks.
 	http2 []*backend
+	// checked caches their addresses. It is nil after a change.
+	checked *checkList
 }
 
 // newIndex reuses each of the previous backends whose reference is unchanged. The caller must then call divideLimit.

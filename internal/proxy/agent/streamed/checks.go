@@ -47,7 +47,7 @@ func (u *Updater) runChecks(ctx context.Context) {
 		}
 
 		u.mu.Lock()
-		addresses, omitted := addressesToCheck(u.worker.http2, maxChecked)
+		addresses, omitted := u.worker.checkedAddresses()
 		u.mu.Unlock()
 		if omitted > 0 && !wasLimited {
 			klog.FromContext(ctx).Info("Not checking some HTTP/2 pods because there are too many", "omitted", omitted, "limit", maxChecked)
@@ -58,6 +58,21 @@ func (u *Updater) runChecks(ctx context.Context) {
 			u.applyChecks(ctx, down)
 		}
 	}
+}
+
+// checkList is a result of addressesToCheck. It is never modified.
+type checkList struct {
+	addresses []netip.AddrPort
+	omitted   int
+}
+
+// checkedAddresses calls addressesToCheck only if the HTTP/2 backends or their wanted servers have changed.
+func (w *worker) checkedAddresses() (addresses []netip.AddrPort, omitted int) {
+	if w.checked == nil {
+		w.checked = &checkList{}
+		w.checked.addresses, w.checked.omitted = addressesToCheck(w.http2, maxChecked)
+	}
+	return w.checked.addresses, w.checked.omitted
 }
 
 // addressesToCheck returns the addresses of the backends that have several. Beyond the limit, it omits some of those

@@ -78,3 +78,36 @@ func TestAddressesToCheck(t *testing.T) {
 		t.Errorf("addressesToCheck() = %v, %d, want %v, 2", got, omitted, want)
 	}
 }
+
+func TestCheckedAddresses_AreComputedOnlyAfterAChange(t *testing.T) {
+	key := endpoints.Key{Namespace: "shop", Service: "calls", Port: "80"}
+	output := func(settings string) *ParsedOutput {
+		o, err := ParseOutput(fmt.Appendf(nil, "backend b\n    # %s\n", endpoints.Reference{Key: key, Settings: settings}.Comment()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return o
+	}
+	answers := map[endpoints.Key]endpoints.Answer{key: {State: endpoints.Known, Ready: onPorts(1, 2)}}
+	w := newWorker(&Config{}, haproxy.WorkerInfo{})
+	expect := func(step string, ports ...uint16) {
+		t.Helper()
+		if got, _ := w.checkedAddresses(); fmt.Sprint(got) != fmt.Sprint(onPorts(ports...)) {
+			t.Errorf("%s: checkedAddresses() = %v, want the ports %v", step, got, ports)
+		}
+		if allocations := testing.AllocsPerRun(1, func() { w.checkedAddresses() }); allocations > 0 {
+			t.Errorf("%s: another call allocates %v times", step, allocations)
+		}
+	}
+
+	expect("before the start")
+	w.start(output("proto h2"), answers, nil)
+	expect("after the start", 1, 2)
+
+	answers[key] = endpoints.Answer{State: endpoints.Known, Ready: onPorts(2, 3)}
+	w.setAnswers([]endpoints.Key{key}, answers)
+	expect("new endpoints", 2, 3)
+
+	w.switchTo(output(""), answers)
+	expect("no more HTTP/2")
+}

@@ -114,7 +114,11 @@ func (w *worker) setAnswers(keys []endpoints.Key, answers map[endpoints.Key]endp
 		}
 	}
 	for namespace := range namespaces {
-		w.markChanged(divideLimit(w.byNamespace[namespace])...)
+		changed := divideLimit(w.byNamespace[namespace])
+		w.markChanged(changed...)
+		if slices.ContainsFunc(changed, func(b *backend) bool { return usesHTTP2(b.reference) }) {
+			w.checked = nil
+		}
 	}
 }
 
