@@ -17,9 +17,11 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
+	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
+	"github.com/holdfast-project/holdfast/internal/proxy/logrelay"
 	"github.com/holdfast-project/holdfast/internal/util/idlememory"
 	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
@@ -46,7 +48,8 @@ func newCommand() *cobra.Command {
 			"  haproxy -W -dr -S DIR/run/master.sock,level,admin -f DIR/current/haproxy.cfg -f DIR/nonce.cfg\n\n" +
 			"HAProxy must run as the same user as the agent, because only the owner can read private keys.\n" +
 			"For traffic metrics, it must inherit DIR/run/traffic.fifo, open for reading and writing, as the\n" +
-			"descriptor that HOLDFAST_TRAFFIC_FD names.",
+			"descriptor that HOLDFAST_TRAFFIC_FD names. To lose no log lines under load, put DIR/run/holdfast-logs,\n" +
+			"which \"holdfast-agent init\" installs, before that command.",
 		Example: "  # init container: write the bootstrap configuration\n" +
 			"  holdfast-agent init\n\n" +
 			"  # container next to HAProxy\n" +
@@ -102,7 +105,14 @@ func newInit(config *server.Config) *cobra.Command {
 					return fmt.Errorf("reading the bootstrap configuration: %w", err)
 				}
 			}
-			return server.Initialize(command.Context(), config.Dir, content)
+			if err := server.Initialize(command.Context(), config.Dir, content); err != nil {
+				return err
+			}
+
+			if err := logrelay.Install(filepath.Join(config.Dir, "run")); err != nil {
+				klog.FromContext(command.Context()).Error(err, "Failed to install holdfast-logs, HAProxy can drop log lines under load")
+			}
+			return nil
 		},
 	}
 	command.Flags().StringVar(&bootstrap, "bootstrap", "",

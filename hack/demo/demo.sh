@@ -31,7 +31,7 @@ apply() { kube kustomize "$1" | sed -E "$images" | kube apply --server-side --fo
 
 require() {
 	[[ -x $bin/haproxy ]] || command -v haproxy >/dev/null || die "bin/haproxy is missing: run make build-all"
-	for b in devcluster holdfast-apiserver holdfast-controller holdfast-agent holdfast-auth holdfast-issuer; do
+	for b in devcluster holdfast-apiserver holdfast-controller holdfast-agent holdfast-auth holdfast-logs holdfast-issuer; do
 		[[ -x $bin/$b ]] || die "bin/$b is missing: run make build-all"
 	done
 }

@@ -9,8 +9,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 [[ -n ${REGISTRY:-} ]] || exit 0
 commands=()
 for command in cmd/*; do
-	# holdfast-auth is in the agent's image.
-	[[ $command == cmd/holdfast-auth ]] || commands+=("$command")
+	# These two are in the agent's image.
+	[[ $command == cmd/holdfast-auth || $command == cmd/holdfast-logs ]] || commands+=("$command")
 done
 repositories=("${commands[@]#cmd/}" holdfast-haproxy "$@")
 echo "registry: checking push access to $REGISTRY"

@@ -182,19 +182,19 @@ func TestRender_RejectsNonPortableOutput(t *testing.T) {
 			name:     "an environment variable that is not allowed",
 			template: templateOf(head + "frontend f\n  bind \"${HOST_IP}:80\"\n"),
 			want:     Error{Reason: ReasonRenderFailed, Template: "haproxyConfig", Line: 4, Value: "HOST_IP"},
-			message:  "rendered line 4: this environment variable is not allowed; use one of POD_IP, POD_NAME, POD_NAMESPACE, POD_UID, HOLDFAST_TRAFFIC_FD",
+			message:  "rendered line 4: this environment variable is not allowed; use one of POD_IP, POD_NAME, POD_NAMESPACE, POD_UID, HOLDFAST_TRAFFIC_FD, HOLDFAST_RING_PREFIX",
 		},
 		{
 			name:     "an environment variable after a default value with a quotation mark",
 			template: templateOf(head + `  description "${POD_IP-"}#$SECRET"` + "\n"),
 			want:     Error{Reason: ReasonRenderFailed, Template: "haproxyConfig", Line: 3, Value: "SECRET"},
-			message:  "rendered line 3: this environment variable is not allowed; use one of POD_IP, POD_NAME, POD_NAMESPACE, POD_UID, HOLDFAST_TRAFFIC_FD",
+			message:  "rendered line 3: this environment variable is not allowed; use one of POD_IP, POD_NAME, POD_NAMESPACE, POD_UID, HOLDFAST_TRAFFIC_FD, HOLDFAST_RING_PREFIX",
 		},
 		{
 			name:     "an environment variable read by a sample fetch",
 			template: templateOf(head + "frontend f\n  http-request set-header x %[env(SECRET)]\n"),
 			want:     Error{Reason: ReasonRenderFailed, Template: "haproxyConfig", Line: 4, Value: "SECRET"},
-			message:  "rendered line 4: this environment variable is not allowed; use one of POD_IP, POD_NAME, POD_NAMESPACE, POD_UID, HOLDFAST_TRAFFIC_FD",
+			message:  "rendered line 4: this environment variable is not allowed; use one of POD_IP, POD_NAME, POD_NAMESPACE, POD_UID, HOLDFAST_TRAFFIC_FD, HOLDFAST_RING_PREFIX",
 		},
 		{
 			name:     "a directive that modifies the environment",

@@ -16,8 +16,9 @@ import (
 // AllowedEnvVars are the environment variables that a configuration may read. The manifests set
 // them in the proxy container, and package check sets them for "haproxy -c". With any other
 // variable, the validated configuration could differ from the one that the pods run.
-// HOLDFAST_TRAFFIC_FD is unset in a pod without the pipe for traffic metrics.
-var AllowedEnvVars = []string{"POD_IP", "POD_NAME", "POD_NAMESPACE", "POD_UID", "HOLDFAST_TRAFFIC_FD"}
+// HOLDFAST_TRAFFIC_FD is unset in a pod without the pipe for traffic metrics, and HOLDFAST_RING_PREFIX in one without
+// holdfast-logs.
+var AllowedEnvVars = []string{"POD_IP", "POD_NAME", "POD_NAMESPACE", "POD_UID", "HOLDFAST_TRAFFIC_FD", "HOLDFAST_RING_PREFIX"}
 
 // builtInEnvVars are set by HAProxy itself and have the same value everywhere.
 var builtInEnvVars = []string{

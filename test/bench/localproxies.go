@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	agent "github.com/holdfast-project/holdfast/internal/proxy/agent/server"
+	"github.com/holdfast-project/holdfast/internal/proxy/logrelay"
 	"github.com/holdfast-project/holdfast/internal/render"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -22,7 +23,7 @@ import (
 )
 
 // trafficMetricsLines matches the lines of the configuration that send the traffic metrics.
-const trafficMetricsLines = "log .* profile (traffic|unanswered)|http-request set-log-level warning|http-after-response (do-log|set-log-level)"
+const trafficMetricsLines = "log .* profile (traffic|unanswered|failures)|http-request set-log-level warning|http-after-response (do-log|set-log-level|set-var.txn.shed)"
 
 // routeAnnotations are used in turn by the annotated routes.
 var routeAnnotations = []string{
@@ -104,7 +105,7 @@ func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, 
 	return renderer.Render(ctx, snapshot, render.Options{})
 }
 
-// startPod starts HAProxy and the agent, which are the processes of a proxy pod that a plain route
+// startPod starts HAProxy, holdfast-logs and the agent, which are the processes of a proxy pod that a plain route
 // uses. The output is their bootstrap configuration, so they need no controller.
 func startPod(ctx context.Context, p *localProxy) error {
 	output, err := renderLibrary(ctx, p)
@@ -133,6 +134,9 @@ func startPod(ctx context.Context, p *localProxy) error {
 		configuration = lines.ReplaceAll(configuration, nil)
 	}
 	if err := agent.Initialize(ctx, pod, configuration); err != nil {
+		return err
+	}
+	if err := logrelay.Install(pod + "/run"); err != nil {
 		return err
 	}
 	if p.omit != trafficMetricsLines {

@@ -49,7 +49,7 @@ func (c *containerMemory) limitMiB() float64 {
 // processName returns the name of the container's process, as the kernel truncates it.
 func (c *containerMemory) processName() string {
 	if slices.Contains(c.spec.Command, "haproxy") {
-		return "haproxy" // it replaces the shell that starts it
+		return "haproxy" // holdfast-logs starts it
 	}
 	return fmt.Sprintf("%.15s", c.spec.Command[0])
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/logrelay"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -43,7 +44,7 @@ const (
 var (
 	parts      = []string{partController, partRecovery, partAgent, partHAProxy, partAuth, partServer, partIssuers}
 	partByName = map[string]string{
-		controllerProcess: partController, "holdfast-agent": partAgent, "haproxy": partHAProxy,
+		controllerProcess: partController, "holdfast-agent": partAgent, "haproxy": partHAProxy, logrelay.Program: partHAProxy,
 		"holdfast-auth": partAuth, serverProcess: partServer, "holdfast-issuer": partIssuers,
 	}
 )

@@ -275,21 +275,29 @@ func (p *localProxy) write(name string, content []byte) error {
 	return os.WriteFile(file, content, 0o600)
 }
 
-// cpu returns the CPU time of the proxy's processes and their children.
+// cpu returns the CPU time of the proxy's processes and their descendants.
 func (p *localProxy) cpu() (total time.Duration, err error) {
 	all, err := findProcesses("")
+	parents := map[int]int{}
+	for _, found := range all {
+		parents[found.PID] = found.PPID
+	}
+
 	for _, found := range all {
 		if p.onlyHAProxy && found.Comm != "haproxy" {
 			continue
 		}
-		if slices.ContainsFunc(p.commands, func(c *exec.Cmd) bool { return c.Process.Pid == found.PID || c.Process.Pid == found.PPID }) {
+
+		// A worker is the child of HAProxy's master, which is the child of holdfast-logs.
+		lineage := []int{found.PID, found.PPID, parents[found.PPID]}
+		if slices.ContainsFunc(p.commands, func(c *exec.Cmd) bool { return slices.Contains(lineage, c.Process.Pid) }) {
 			total += processes{found}.cpu()
 		}
 	}
 	return total, err
 }
 
-// runCounted runs one turn. It fails unless the proxy has counted over 99.8% of the requests, and thus paid for its metrics.
+// runCounted runs one turn. It fails unless the proxy has counted all requests, and thus paid for its metrics.
 func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, error) {
 	if p.counter == "" {
 		return w.run(ctx, p)
@@ -304,8 +312,7 @@ func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, er
 	}
 	return result, owncluster.Poll(ctx, p.counter, 10*time.Second, func(ctx context.Context) error {
 		after, err := p.counted(ctx, w)
-		lost := w.requests - (after - before)
-		if err == nil && lost*500 >= w.requests {
+		if err == nil && after-before < w.requests {
 			return fmt.Errorf("it has %d of %d requests", after-before, w.requests)
 		}
 		return err

@@ -47,8 +47,6 @@ type workload struct {
 	figure    func(turnResult) float64
 }
 
-// A turn must be long enough for the check in runCounted, because HAProxy drops lines in bursts. In a turn of 300 requests,
-// a single dropped line would exceed its limit.
 var (
 	smallResponses = workload{path: smallPath, requests: 20000, figure: turnResult.cpuMicrosPerRequest}
 	fixedRate      = workload{path: smallPath, requests: 2000, rate: 1000, figure: turnResult.p99Millis}

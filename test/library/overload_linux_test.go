@@ -27,6 +27,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/logrelay"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -75,6 +76,10 @@ var overloadCases = []overloadCase{
 }
 
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == logrelay.Program { // See installRelay.
+		os.Exit(logrelay.Main(os.Args))
+	}
+
 	flag.Parse()
 	if *fullOverload {
 		effort.RunOnly(TestOverload)

@@ -47,7 +47,7 @@ func TestBuild_InheritsOnlyFilesAndEnvironment(t *testing.T) {
 	}{
 		"holdfast-haproxy": {command: "haproxy", stopSignal: "SIGUSR1", base: pinned, env: inherited, files: []string{caBundle, "opt/bin/haproxy"}},
 		withHAProxy:        {command: withHAProxy, base: pinned, env: inherited, files: []string{"usr/local/bin/" + withHAProxy, caBundle, "opt/bin/haproxy"}},
-		withAuth:           {command: withAuth, env: []string{"PATH=" + defaultPath}, files: []string{"usr/local/bin/" + withAuth, "usr/local/bin/" + authBinary, caBundle}},
+		withAuth:           {command: withAuth, env: []string{"PATH=" + defaultPath}, files: []string{"usr/local/bin/" + withAuth, "usr/local/bin/" + authBinary, "usr/local/bin/" + logsBinary, caBundle}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			reference, err := resolve(o.registry+"/"+name+":"+o.version, o.archs)
@@ -119,7 +119,7 @@ func fakeRelease(t *testing.T) options {
 	host := server.Listener.Addr().String()
 	o := options{binaries: t.TempDir(), out: t.TempDir(), version: "v1", registry: host, base: host + "/haproxy:3.4", archs: []string{"amd64"}}
 	must(t, os.Mkdir(filepath.Join(o.binaries, "amd64"), 0o755))
-	for _, binary := range []string{withHAProxy, withAuth, authBinary} {
+	for _, binary := range []string{withHAProxy, withAuth, authBinary, logsBinary} {
 		must(t, os.WriteFile(filepath.Join(o.binaries, "amd64", binary), nil, 0o644))
 	}
 	return o

@@ -38,9 +38,10 @@ const proxyImage = "holdfast-haproxy"
 // withHAProxy is the binary whose image also contains HAProxy, to run `haproxy -c`.
 const withHAProxy = "holdfast-controller"
 
-// authBinary has no image of its own. It is in the image of withAuth, together with the public CA certificates.
+// authBinary and logsBinary have no image of their own. They are in the image of withAuth, together with the public CA certificates.
 const (
 	authBinary = "holdfast-auth"
+	logsBinary = "holdfast-logs"
 	withAuth   = "holdfast-agent"
 )
 
@@ -115,7 +116,7 @@ func (o options) build() error {
 		}
 		names := []string{proxyImage}
 		for _, binary := range binaries {
-			if binary.Name() != authBinary {
+			if binary.Name() != authBinary && binary.Name() != logsBinary {
 				names = append(names, binary.Name())
 			}
 		}
@@ -163,7 +164,7 @@ func (o options) image(name, arch string, haproxy base) (v1.Image, error) {
 		from = haproxy
 	case withAuth:
 		from = base{layers: []v1.Layer{haproxy.publicCAs}}
-		binaries = []string{authBinary, name}
+		binaries = []string{authBinary, logsBinary, name}
 	}
 	config.Env = from.environment()
 	if from.reference != "" {

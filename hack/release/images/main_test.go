@@ -48,6 +48,8 @@ func TestRelease_ImagesRun(t *testing.T) {
 			if image == withAuth {
 				config.Entrypoint = []string{authBinary}
 				start(t, root, config, "--version")
+				config.Entrypoint = []string{logsBinary}
+				start(t, root, config, "--help")
 				if !strings.Contains(read(t, root, "etc/ssl/certs/ca-certificates.crt"), "BEGIN CERTIFICATE") {
 					t.Error("the image has no CA certificates")
 				}

@@ -26,7 +26,7 @@ const checkTimeout = 30 * time.Second
 // variables. Proxy pods set the same variables to different values.
 var Environment = []string{
 	"POD_IP=127.0.0.1", "POD_NAME=check", "POD_NAMESPACE=check", "POD_UID=00000000-0000-0000-0000-000000000000",
-	"HOLDFAST_TRAFFIC_FD=9",
+	"HOLDFAST_TRAFFIC_FD=9", "HOLDFAST_RING_PREFIX=ring-",
 }
 
 // Validity is the result of a check.

@@ -108,6 +108,8 @@ spec:
         # The controller validates with -dr too, so a host name that does not resolve is accepted
         # in both places. A custom image must set STOPSIGNAL SIGUSR1: on SIGTERM HAProxy cuts all
         # requests. It also needs /bin/sh, which opens the agent's pipe for the traffic metrics.
+        # holdfast-logs, which the init container installs, runs HAProxy and copies its logs. If the
+        # node forbids executing it, HAProxy writes them itself.
         command:
         - /bin/sh
         - -c
@@ -115,6 +117,9 @@ spec:
           if test -p /var/lib/holdfast/run/traffic.fifo; then
             exec 9<>/var/lib/holdfast/run/traffic.fifo
             export HOLDFAST_TRAFFIC_FD=9
+          fi
+          if test -e /var/lib/holdfast/run/holdfast-logs && /var/lib/holdfast/run/holdfast-logs --help >/dev/null; then
+            exec /var/lib/holdfast/run/holdfast-logs "$0" "$@"
           fi
           exec "$0" "$@"
         - haproxy

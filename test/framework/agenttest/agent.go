@@ -3,6 +3,7 @@ package agenttest
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,6 +40,12 @@ type Agent struct {
 // Start creates a pod with the given HAProxy binary, and waits until its agent responds. The pod is stopped when the test ends.
 func Start(t testing.TB, haproxy string, edits ...func(*server.Config)) *Agent {
 	t.Helper()
+	return StartWithOutput(t, haproxy, nil, edits...)
+}
+
+// StartWithOutput is like Start, and sets the standard output of HAProxy's container.
+func StartWithOutput(t testing.TB, haproxy string, stdout io.Writer, edits ...func(*server.Config)) *Agent {
+	t.Helper()
 	// t.TempDir can exceed the length limit for Unix socket paths.
 	root, err := os.MkdirTemp("", "hfa")
 	check(t, err)
@@ -63,7 +70,7 @@ func Start(t testing.TB, haproxy string, edits ...func(*server.Config)) *Agent {
 	check(t, err)
 	t.Cleanup(a.client.Close)
 	t.Cleanup(a.StopAgent)
-	a.startMaster(haproxy)
+	a.startMaster(haproxy, stdout)
 	a.StartAgent()
 	return a
 }

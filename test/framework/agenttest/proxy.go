@@ -37,7 +37,7 @@ const MallocConf = "lg_extent_max_active_fit:30"
 func (a *Agent) RunDir() string { return filepath.Join(a.config.Dir, "run") }
 
 // startMaster starts HAProxy as the manifests do.
-func (a *Agent) startMaster(haproxy string) {
+func (a *Agent) startMaster(haproxy string, stdout io.Writer) {
 	a.t.Helper()
 	log, err := os.Create(filepath.Join(a.t.TempDir(), "log"))
 	check(a.t, err)
@@ -45,6 +45,7 @@ func (a *Agent) startMaster(haproxy string) {
 		"-f", a.config.Dir+"/current/haproxy.cfg", "-f", a.config.Dir+"/nonce.cfg")
 	a.master = exec.CommandContext(a.t.Context(), command[0], command[1:]...)
 	a.master.Env = append(os.Environ(), "MALLOC_CONF="+MallocConf)
+	a.master.Stdout = stdout
 	a.master.Stderr = log
 	a.master.Cancel = func() error { return a.master.Process.Signal(syscall.SIGTERM) }
 	a.master.WaitDelay = startTimeout
@@ -56,6 +57,12 @@ func (a *Agent) startMaster(haproxy string) {
 			a.t.Logf("haproxy: %s", text)
 		}
 	})
+}
+
+// Signal sends a signal to the main process of HAProxy's container.
+func (a *Agent) Signal(signal os.Signal) {
+	a.t.Helper()
+	check(a.t, a.master.Process.Signal(signal))
 }
 
 // Deploy applies an output, with runtime operations if possible, and reports whether HAProxy reloaded.

@@ -62,6 +62,9 @@ automountServiceAccountToken: false
             exec 9<>/var/lib/holdfast/run/traffic.fifo
             export HOLDFAST_TRAFFIC_FD=9
           fi
+          if test -e /var/lib/holdfast/run/holdfast-logs && /var/lib/holdfast/run/holdfast-logs --help >/dev/null; then
+            exec /var/lib/holdfast/run/holdfast-logs "$0" "$@"
+          fi
           exec "$0" "$@"
         - haproxy
         - -W

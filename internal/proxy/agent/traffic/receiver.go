@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sys/unix"
 	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/logrelay"
 )
 
 const (
-	// pipeName also appears in the command of the HAProxy container.
-	pipeName = "traffic.fifo"
 	// batchDelay is the time for which lines accumulate between two reads.
 	batchDelay = 20 * time.Millisecond
 	// batchBytes is the size of one read. After a full read, the next one is not delayed.
@@ -25,7 +25,7 @@ const (
 
 // CreatePipe creates the named pipe in dir, unless it exists. HAProxy uses the pipe only if it exists when HAProxy starts.
 func CreatePipe(dir string) error {
-	err := unix.Mkfifo(filepath.Join(dir, pipeName), 0o600)
+	err := unix.Mkfifo(filepath.Join(dir, logrelay.PipeName), 0o600)
 	if err != nil && !errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("creating the pipe for traffic metrics: %w", err)
 	}
@@ -41,12 +41,12 @@ func (m *Metrics) Receive(ctx context.Context, dir string) error {
 
 	// os.OpenFile would use Go's poller, which wakes a thread for every line, even while no goroutine reads.
 	// With O_RDWR, the pipe stays open while HAProxy restarts.
-	fd, err := unix.Open(filepath.Join(dir, pipeName), unix.O_RDWR|unix.O_CLOEXEC, 0)
+	fd, err := unix.Open(filepath.Join(dir, logrelay.PipeName), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("opening the pipe for traffic metrics: %w", err)
 	}
 
-	pipe := os.NewFile(uintptr(fd), pipeName)
+	pipe := os.NewFile(uintptr(fd), logrelay.PipeName)
 	defer pipe.Close()
 	if err := enlargePipe(fd); err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to enlarge the pipe, traffic metrics may be incomplete under load")
