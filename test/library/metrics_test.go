@@ -65,8 +65,8 @@ func (p *meteredPod) startAgent() (stop func()) {
 	}
 }
 
-// startWorker gives the worker one thread, because the tests expect exact counts. With more, HAProxy drops a line now and
-// then, while another thread is writing to the pipe.
+// startWorker gives the worker one thread, because the tests expect exact counts. With more and without holdfast-logs,
+// HAProxy drops a line now and then, while another thread is writing to the pipe.
 func (p *meteredPod) startWorker(out *render.RenderedOutput, edits ...string) ingressProxy {
 	edits = append(edits, "hard-stop-after", "nbthread 1\n    hard-stop-after")
 	configuration := strings.NewReplacer(append(edits, "/var/lib/holdfast/run", p.dir)...).Replace(string(out.Configuration))

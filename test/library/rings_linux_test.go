@@ -260,7 +260,7 @@ func TestRings_OutputsWithoutThemStillLog(t *testing.T) {
 	p := startLoggingPod(t, respondOK, withoutRings...)
 	for _, edits := range [][]string{nil, withoutRings, nil} {
 		p.send(1, 1)()
-		p.awaitLogged(1) // A second request could collide with this one's line.
+		p.awaitLogged(1)
 		p.reload(edits...)
 	}
 	p.awaitCounted(3)

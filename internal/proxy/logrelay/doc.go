@@ -7,8 +7,7 @@
 // container would otherwise end before the last lines are copied.
 //
 // HAProxy's own ways to read a ring are worse. A ring's server loses the lines of an old worker. "show events -w" keeps
-// an old worker alive, and wakes another thread for each line, which raised HAProxy's CPU time by 40% at 2,000 requests
-// per second on busy cores.
+// an old worker alive, and wakes another thread for each line, which raised HAProxy's CPU time by 10% to 40% on busy cores.
 //
 // # Limitations
 //

@@ -50,11 +50,13 @@ func (f *follower) run(stop <-chan struct{}) {
 			interval = idleInterval
 		}
 
+		// Polling at multiples of the interval lets all followers share one wakeup.
+		delay := interval - time.Duration(time.Now().UnixNano())%interval
 		select {
 		case <-stop:
 			f.poll()
 			return
-		case <-time.After(interval):
+		case <-time.After(delay):
 		}
 	}
 }

@@ -3,10 +3,9 @@
 // The log-profiles "traffic", "failures" and "unanswered" of the Ingress library define the lines,
 // and docs/design/agent.md explains how they are transported.
 //
-// All workers write to one named pipe. HAProxy cannot open a file for logging, so the container's command opens it with
-// /bin/sh. The pipe holds 1 MiB, or about 10,000 lines, which an agent reads after its restart. HAProxy also drops
-// lines, in bursts, while a writing thread is preempted. With two saturated threads, that is about 0.004% of the lines
-// on an idle machine, and 0.04% on an overloaded one.
+// The lines of all workers arrive through one named pipe, usually from package logrelay. A configuration without rings writes to
+// it directly. HAProxy cannot open a file for logging, so the container's command opens it with /bin/sh. The pipe holds
+// 1 MiB, or about 10,000 lines, which an agent reads after its restart.
 //
 // The agent sends the unreachable backends with the status of its endpoints. The leader adds their sum to its next
 // periodic report. A client that leaves while HAProxy connects gets no response, so a second log sends a line for it,
