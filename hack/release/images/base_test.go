@@ -47,7 +47,7 @@ func TestBuild_InheritsOnlyFilesAndEnvironment(t *testing.T) {
 	}{
 		"holdfast-haproxy": {command: "haproxy", stopSignal: "SIGUSR1", base: pinned, env: inherited, files: []string{caBundle, "opt/bin/haproxy"}},
 		withHAProxy:        {command: withHAProxy, base: pinned, env: inherited, files: []string{"usr/local/bin/" + withHAProxy, caBundle, "opt/bin/haproxy"}},
-		withAuth:           {command: withAuth, env: []string{"PATH=" + defaultPath}, files: []string{"usr/local/bin/" + withAuth, "usr/local/bin/" + authBinary, "usr/local/bin/" + logsBinary, caBundle}},
+		withAuth:           {command: withAuth, env: []string{"PATH=" + defaultPath}, files: []string{"usr/local/bin/" + withAuth, "usr/local/bin/" + logsBinary, "usr/local/bin/" + authBinary, caBundle}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			reference, err := resolve(o.registry+"/"+name+":"+o.version, o.archs)
