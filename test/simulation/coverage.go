@@ -24,7 +24,7 @@ type Coverage struct {
 	Blocked, Held int
 	// Rollbacks counts the pinned checkpoints that were recorded as the intent.
 	Rollbacks int
-	// ResumeTests counts the runs of testResume, and HeldOnResume those in which a kept revision replaced the typo.
+	// ResumeTests counts the runs of testResume, and HeldOnResume those in which the pinned revision replaced the typo.
 	ResumeTests, HeldOnResume int
 	// Rebuilt counts the recoveries from a delta.
 	Rebuilt int

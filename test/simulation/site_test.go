@@ -62,7 +62,7 @@ func runResume(t *testing.T, seed uint64, undoesSite bool) {
 		if !s.testResume(undoesSite) {
 			return false
 		}
-		if isHeld := s.counter.HeldOnResume > 0; s.counter.Rollbacks == 0 || isHeld == undoesSite {
+		if isHeld := s.counter.HeldOnResume > 0; s.counter.Rollbacks == 0 || !isHeld {
 			t.Errorf("seed %d: after %d rollbacks, the typo is held: %t", seed, s.counter.Rollbacks, isHeld)
 		}
 		return true

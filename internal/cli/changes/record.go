@@ -35,7 +35,7 @@ func IsRollback(r *views.ReportedChange) bool {
 
 // endsRollback reports whether next is the resume that followed the rollback previous. Either may be nil.
 //
-// A rollback stores no inputs, so a leader that resumes reports an incomplete change, and names the template even if
+// A leader that resumes after a rollback reports an incomplete change, and names the template even if
 // nobody has edited it. If resuming leaves the output as it was, next is a later edit, whose causes are complete.
 func endsRollback(previous, next *views.ReportedChange) bool {
 	if previous == nil || next == nil || next.Number != previous.Number+1 {

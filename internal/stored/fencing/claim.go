@@ -117,6 +117,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 	intent.PlanID = last.PlanID
 	intent.Checksum = last.Checksum
 	intent.Inputs = last.Inputs
+	intent.CheckpointInputs = last.CheckpointInputs
 	intent.FormerReleases = last.FormerReleases
 	intent.Recorded = last.Recorded
 	intent.Origin = last.Origin

@@ -52,6 +52,8 @@ type IntentUpdate struct {
 	Outcomes map[string]DeploymentOutcome
 	// Inputs references the proven inputs that the output was rendered from.
 	Inputs InputRefs
+	// CheckpointInputs replaces the list of the intent. It must be authentic.
+	CheckpointInputs OutputInputsList
 	// Canary is the canary to record with the output, or nil.
 	Canary *CanaryRecord
 }

@@ -30,7 +30,7 @@ type InputRefs struct {
 }
 
 // AfterRollback returns the references of a rollback that replaces the intent with r. They have no base, so a leader that
-// resumes cannot return to the replaced output.
+// resumes cannot return to the replaced output. It continues from Intent.PinnedInputs.
 func (r InputRefs) AfterRollback() InputRefs {
 	// Without Override, the same annotation would again let the gate accept the loss that the rollback undoes.
 	next := InputRefs{Override: r.Override, FormerTemplates: r.TemplatesBefore("")}

@@ -38,6 +38,8 @@ type Intent struct {
 	AccessTrail AccessTrail `json:"accessTrail,omitempty"`
 	// Inputs is empty in records written by HAPTIC.
 	Inputs InputRefs `json:"inputs,omitzero"`
+	// CheckpointInputs must be authenticated before it is acted on.
+	CheckpointInputs CheckpointInputs `json:"checkpointInputs,omitzero"`
 	// FormerReleases are the releases that rendered before Inputs.Release, newest first. After a rollback, which has no
 	// Inputs.Release, they begin with the release that rendered last. They are not signed, because the signed fields are frozen.
 	FormerReleases []string `json:"formerReleases,omitempty"`
@@ -215,6 +217,7 @@ func (i *Intent) Record(o IntentUpdate) {
 	i.Checksum = o.Checksum
 	i.FormerReleases = i.releasesBefore(o.Inputs.Release)
 	i.Inputs = o.Inputs
+	i.CheckpointInputs = CheckpointInputs{Outputs: o.CheckpointInputs}
 	i.Recorded = o.Position
 	i.Origin = o.Origin
 	i.SetCanary(o.Canary)

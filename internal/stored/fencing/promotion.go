@@ -26,7 +26,7 @@ func (h History) DescribePromotion(replaced, promoted checkpoint.Pointer) string
 
 	followsRollback := len(outputs) > 1 && outputs[1].Change.isRollback()
 	if followsRollback && outputs[0].Change.Incomplete {
-		// A leader that resumes does not know which objects have changed, and blames the template.
+		// A leader that resumes names only the template, because the undone edits are not new.
 		return cmp.Or(promoted.Change, "resume")
 	}
 

@@ -32,9 +32,13 @@ type Keys struct{ Current, Previous []byte }
 
 // Authenticate returns the intent without the fields that need a signature, unless one of the keys
 // has signed them. The error says why they were removed. An intent that only names an output, such
-// as one of HAPTIC, needs no signature. An Origin that is not authentic is removed without an error.
+// as one of HAPTIC, needs no signature. An Origin or CheckpointInputs that is not authentic is removed without an error.
 func (i Intent) Authenticate(keys Keys) (Intent, error) {
 	i.Origin = i.AuthenticOrigin(keys)
+	if !i.hasCheckpointInputsSignedWith(keys.Current) && !i.hasCheckpointInputsSignedWith(keys.Previous) {
+		i.CheckpointInputs = CheckpointInputs{}
+	}
+
 	switch {
 	case !i.needsSignature(), i.isSignedWith(keys.Current), i.isSignedWith(keys.Previous):
 		return i, nil
@@ -88,8 +92,8 @@ type Signer struct {
 	// the key changes, only these are signed again. A valid signature by the old key is not enough,
 	// because that key may be compromised.
 	trusted digests
-	// trustedOrigins does the same for their origins.
-	trustedOrigins digests
+	// trustedOrigins and trustedCheckpointInputs do the same for the fields that have their own signature.
+	trustedOrigins, trustedCheckpointInputs digests
 }
 
 // digests remembers the last maxTrusted contents.
@@ -107,6 +111,7 @@ func (d *digests) has(content []byte) bool { return slices.Contains(*d, sha256.S
 func (s *Signer) Trust(i Intent) {
 	s.trusted.add(i.signedContent())
 	s.trustedOrigins.add(i.originContent())
+	s.trustedCheckpointInputs.add(i.checkpointInputsContent())
 }
 
 func (s *Signer) trusts(i Intent) bool {
@@ -118,6 +123,7 @@ func (s *Signer) Record(i *Intent, o IntentUpdate) {
 	i.Record(o)
 	s.sign(i)
 	s.signOrigin(i)
+	s.signCheckpointInputs(i)
 }
 
 // SetCanary calls Intent.SetCanary and signs the result. If the stored intent is not authentic, it
@@ -137,6 +143,9 @@ func (s *Signer) SignAgain(i *Intent) {
 	}
 	if s.trustsOrigin(*i) {
 		s.signOrigin(i)
+	}
+	if s.trustsCheckpointInputs(*i) {
+		s.signCheckpointInputs(i)
 	}
 }
 

@@ -122,12 +122,14 @@ func TestSignature_SignedFieldsAreFrozen(t *testing.T) {
 		"Position": "epoch sequence",
 		"OutputID": "planID checksum",
 
+		"OutputInputs": "output template,omitempty httpResources,omitempty index",
+
 		"signedContent": `["holdfast-intent-v1","uid","plan","sum",{},null]`,
 		"originContent": `["holdfast-origin-v1","uid","plan","sum",{"position":{"epoch":0,"sequence":0}}]`,
 	}
 	i := Intent{UID: "uid", PlanID: "plan", Checksum: "sum"}
 	got := map[string]string{"signedContent": string(i.signedContent()), "originContent": string(i.originContent())}
-	for _, signed := range []any{i.Inputs, CanaryRecord{}, CanaryRecord{}.Lockout, i.Origin, i.Origin.Position, i.Origin.Parent} {
+	for _, signed := range []any{i.Inputs, CanaryRecord{}, CanaryRecord{}.Lockout, i.Origin, i.Origin.Position, i.Origin.Parent, OutputInputs{}} {
 		var tags []string
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(signed)) {
 			tags = append(tags, field.Tag.Get("json"))

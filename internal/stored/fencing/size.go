@@ -55,6 +55,8 @@ func (i *Intent) shorten() bool {
 		i.Weakenings = slices.Clone(i.Weakenings).dropOne()
 	case len(i.FormerReleases) > 0:
 		i.FormerReleases = nil
+	case len(i.CheckpointInputs.Outputs) > 0:
+		i.CheckpointInputs = CheckpointInputs{}
 	default:
 		return false
 	}

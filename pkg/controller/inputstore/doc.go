@@ -8,12 +8,13 @@
 //
 // The delta of the intended output is stored as one more part.
 //
-// A term calls Load first. It then calls Save before each intent write, Recorded after it, and both
+// A term calls Load first. It then calls Save and KeepForCheckpoints before each intent write, Recorded after it, and all three
 // again when Changed is raised. Run sends every request except those of Load, ReadKeys and DeleteDelta. Save waits
 // for up to two seconds until Run has stored new content. docs/design/stored-format.md describes the format.
 //
 // If a piece exceeds 512 KiB after compression, the largest objects of its largest namespace are reduced to hashes. If
 // those do not fit either, one entry with the resource $unlisted replaces that namespace's entries in the piece. A
-// watched Secret is copied only while its change is held. A rollback keeps the watched objects in inputs.proven.index,
-// and inputs.proven then has no template.
+// watched Secret is copied only while its change is held. The inputs that are kept for a checkpoint never have such a copy.
+//
+// A rollback keeps the last rendered objects and their held changes in inputs.proven.index. inputs.proven then has no template.
 package inputstore

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // maxHTTPResources bounds the references in the intent.
@@ -28,11 +29,13 @@ func newPart(what string, content []byte) part {
 
 // parts is the encoded form of a State. It is immutable.
 type parts struct {
-	// encodings has the objects of the intended output and, if there are any, the proven ones.
+	// encodings has the objects of the intended output, followed by the proven ones and those for its checkpoint, if needed.
 	encodings []*encoding
 	all       []part
 	// refs is what the intent records if all parts are stored.
 	refs fencing.InputRefs
+	// checkpoint is what the output's checkpoint keeps if all parts are stored. It is zero if the State has no Output.
+	checkpoint fencing.InputRefs
 	// indexes maps the reference of each index to those of the pieces that it lists.
 	indexes map[string][]string
 	// deltaReference is empty if the State has no delta.
@@ -52,6 +55,14 @@ func encodeParts(state State, known []*encoding) *parts {
 	}
 	if state.Delta != nil {
 		p.deltaReference = p.add(newPart("the difference from the last checkpoint", state.Delta))
+	}
+	if state.Output.Checksum != "" {
+		// A held change copies the revision in use. That of a Secret must not outlast the hold.
+		held := slices.DeleteFunc(slices.Clone(state.Held), func(h queue.Held) bool { return h.Old != nil && h.Old.GetKind() == "Secret" })
+		p.checkpoint = p.refs
+		if len(held) < len(state.Held) {
+			p.checkpoint = p.addInputs(state.InputContent, objects.encode(state.Objects, held))
+		}
 	}
 	return p
 }

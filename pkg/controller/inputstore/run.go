@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -297,7 +298,19 @@ func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p pa
 // If the successor claimed the Secret before the list, the term check fails. If it did so afterwards, the deletion
 // fails its precondition.
 func (s *Store) collect(ctx context.Context) error {
-	unneeded := s.forgetUnneeded()
+	unneeded, checkpoints := s.forgetUnneeded()
+	if len(unneeded) == 0 {
+		return nil
+	}
+
+	kept, err := s.partsOf(ctx, checkpoints)
+	if err != nil {
+		return err
+	}
+
+	for reference := range kept {
+		unneeded.Delete(secretName(s.template, reference))
+	}
 	if len(unneeded) == 0 {
 		return nil
 	}
@@ -305,7 +318,7 @@ func (s *Store) collect(ctx context.Context) error {
 		return err
 	}
 
-	for _, name := range unneeded {
+	for _, name := range sets.List(unneeded) {
 		err := s.secrets.Delete(ctx, name, ifUnchanged(s.listed[name]))
 		if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 			return fmt.Errorf("deleting Secret %s: %w", name, err)
@@ -317,12 +330,13 @@ func (s *Store) collect(ctx context.Context) error {
 }
 
 // forgetUnneeded returns the names of the listed Secrets that are neither desired nor referenced. They no
-// longer count as stored, so Save references none of them until it has been claimed again.
-func (s *Store) forgetUnneeded() []string {
+// longer count as stored, so Save references none of them until it has been claimed again. checkpoints is the
+// list as of the same moment, and may still need some of them.
+func (s *Store) forgetUnneeded() (names sets.Set[string], checkpoints fencing.OutputInputsList) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.referenced == nil {
-		return nil // until Recorded is called, the intent may reference any Secret
+		return nil, nil // until Recorded is called, the intent may reference any Secret
 	}
 
 	needed := s.referenced.Clone()
@@ -331,9 +345,9 @@ func (s *Store) forgetUnneeded() []string {
 	}
 
 	s.stored = s.stored.Intersection(needed)
-	names := sets.KeySet(s.listed)
+	names = sets.KeySet(s.listed)
 	for reference := range needed {
 		names.Delete(secretName(s.template, reference))
 	}
-	return sets.List(names)
+	return names, s.checkpoints
 }

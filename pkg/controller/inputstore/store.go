@@ -36,7 +36,7 @@ type Term interface {
 	SignAgain(ctx context.Context) error
 }
 
-// Store reads and writes the Secrets of one template during one term. Load, Prepare, Save and Recorded must
+// Store reads and writes the Secrets of one template during one term. Load, Prepare, Save, KeepForCheckpoints and Recorded must
 // be called from one goroutine. The other methods are safe for concurrent use.
 //
 // A State is stored as parts, one in each Secret. A part is identified by its reference, the SHA-256 of its content.
@@ -61,10 +61,12 @@ type Store struct {
 	listed   map[string]*corev1.Secret
 	listedAt time.Time
 	// writesAtOnce drops from concurrentWrites to 1 once a write is forbidden, so that the rest of a quota goes to the
-	// parts in their order, and to the delta last. Only Run uses it.
+	// parts in their order. Only Run uses it.
 	writesAtOnce int
 	// intact has the names of the listed Secrets whose listed version has been verified. Only Run uses it.
 	intact sets.Set[string]
+	// indexes has the pieces of each index in checkpoints, as far as they are known. Only Run uses it.
+	indexes map[string][]string
 	// encodings are those of the last Save, and of a later Prepare. Only their caller uses them.
 	encodings []*encoding
 
@@ -88,6 +90,9 @@ type Store struct {
 	// referenced has the references that the stored intent may contain. It is nil until the first call
 	// of Recorded, and nothing is deleted until then.
 	referenced sets.Set[string]
+	// checkpoints are the inputs that are kept for rollbacks, and inheritedChecksums the outputs in the predecessor's list.
+	checkpoints        fencing.OutputInputsList
+	inheritedChecksums sets.Set[string]
 }
 
 // result is the part of a Store's state that the caller records or reports.

@@ -18,9 +18,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
@@ -291,6 +293,39 @@ func TestStore_InputsGetTheRestOfAFullQuota(t *testing.T) {
 
 		if refs, _ := s.Save(t.Context(), state); refs.Index == "" || mostInFlight.Load() != 1 {
 			t.Errorf("the retry stored the index %q with %d requests at once; want an index, and one request at a time", refs.Index, mostInFlight.Load())
+		}
+	})
+}
+
+func TestStore_EarlierInputsGiveWayToFullQuota(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		s, _ := f.start("leader", fencing.Intent{})
+		checkpoints := sets.New[string]()
+		deploy := func(value string) fencing.InputRefs {
+			state := withObjects(object("Ingress", "shop", "web", value))
+			state.Output = checkpoint.OutputID{PlanID: value, Checksum: value}
+			refs, _ := s.Save(t.Context(), state)
+			s.KeepForCheckpoints(checkpoints.Insert(value), true)
+			s.Recorded()
+			time.Sleep(time.Second)
+			return refs
+		}
+		first := deploy("1")
+		deploy("2")
+		if got := f.restore(s, first); got.State.Objects == nil {
+			t.Errorf("the first checkpoint has lost its objects: %q", got.Problems)
+		}
+
+		quota := len(f.server.Objects("secrets"))
+		f.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			if c.Verb == "create" && len(f.server.Objects("secrets")) >= quota {
+				return apierrors.NewForbidden(corev1.Resource("secrets"), "", errors.New("exceeded quota"))
+			}
+			return nil
+		}})
+		deploy("3")
+		if refs := deploy("3"); refs.Index == "" {
+			t.Error("the objects of the intended output are not stored")
 		}
 	})
 }

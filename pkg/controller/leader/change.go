@@ -268,7 +268,7 @@ func (r *compiledTemplates) causesOf(last lastRecorded, after string) (causes []
 		isUpgrade = r.hasOtherLibrary()
 	}
 
-	if !isUpgrade || after != r.upgrade.to {
+	if !isUpgrade || before == "" || after != r.upgrade.to {
 		cause := r.causeOf(after)
 		if last.exists() && before != after && !r.hasAuthor(before, after) {
 			cause.FieldManager = ""

@@ -126,7 +126,7 @@ func (l *loop) whyUnobserved(e queue.StartCanary) string {
 		// The release that the fleet leaves may have lost a protection. Restoring it would look like a lockout.
 		return "the fleet returns to an earlier release"
 	case wasInForce && !e.Upgrade && l.revisions.base == nil:
-		// Without a base, as after a rollback, the trial includes all waiting changes of Ingresses. A tenant's new
+		// Without a base template, as after a rollback of the template, the trial includes all waiting changes of Ingresses. A tenant's new
 		// redirect would count against the template, and the rejection would freeze all routes.
 		return "this revision has been in force before"
 	case l.revisions.byHash[e.Canary.Template].spec.Rollout.IgnoreTraffic:
@@ -204,7 +204,9 @@ func (l *loop) deploy(life lifetimes, e queue.Record) error {
 	if err := life.untilDrain.Err(); err != nil {
 		return err // save may have stopped early, and the intent would then lose its references to some inputs
 	}
-	if err := l.intent.sync(life, e, hashes, inputs, l.store.Key(), mode); err != nil {
+
+	checkpointInputs := l.store.KeepForCheckpoints(l.publisher.Checkpoints())
+	if err := l.intent.sync(life, e, hashes, inputs, checkpointInputs, l.store.Key(), mode); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 

@@ -44,6 +44,8 @@ type intentWriter struct {
 	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.InputRefs
 	writtenAt time.Time
+	// checkpointInputs is the list in this term's last confirmed intent.
+	checkpointInputs fencing.OutputInputsList
 	// key signed the last confirmed intent. It is nil until this term has signed one.
 	key []byte
 	// mode is the mode in which the last confirmed intent was written. It determines whether that intent has an origin.
@@ -67,7 +69,8 @@ type intentWriter struct {
 //
 // During a drain, a write that has begun is completed, and its output is deployed.
 func (w *intentWriter) sync(
-	life lifetimes, record queue.Record, hashes queue.Hashes, inputs fencing.InputRefs, key []byte, mode fleetmode.Mode,
+	life lifetimes, record queue.Record, hashes queue.Hashes,
+	inputs fencing.InputRefs, checkpointInputs fencing.OutputInputsList, key []byte, mode fleetmode.Mode,
 ) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
@@ -86,7 +89,11 @@ func (w *intentWriter) sync(
 	changes := w.last.changedObjects(record.Objects, hashes)
 	services := changedServices(changes, record.Output.Services)
 	newOrigin := mode.UsesDeltas() != w.mode.UsesDeltas() || !w.deltas.isRecorded()
-	needsWrite := newOutput || newKey || newOrigin || len(services.causes) > 0 || !reflect.DeepEqual(inputs, w.inputs)
+
+	// The entry of a pruned checkpoint does no harm, so it stays until the next write.
+	id := output.OutputID()
+	newInputs := !reflect.DeepEqual(inputs, w.inputs) || !reflect.DeepEqual(checkpointInputs.Of(id), w.checkpointInputs.Of(id))
+	needsWrite := newOutput || newKey || newOrigin || len(services.causes) > 0 || newInputs
 	if !needsWrite {
 		w.last = recordedFrom(record)
 		return nil
@@ -98,6 +105,7 @@ func (w *intentWriter) sync(
 	}
 
 	described := w.describe(output, inputs)
+	described.CheckpointInputs = checkpointInputs
 	described.Canary = record.Canary
 	if mode.UsesDeltas() {
 		described.Origin = w.deltas.origin(described.Position)
@@ -117,6 +125,7 @@ func (w *intentWriter) sync(
 	w.position = described.Origin.Position
 	w.removed = removed
 	w.inputs = inputs
+	w.checkpointInputs = checkpointInputs
 	w.canary = described.Canary
 	w.writtenAt = time.Now()
 	w.key = key

@@ -317,11 +317,21 @@ func (p *Publisher) verifyBundle(b checkpoint.Bundle, r *checkpointPublication) 
 // one finds its predecessor in the pointer list. If a checkpoint is rejected permanently, it falls
 // back to the previous receipt.
 func (p *Publisher) syncCheckpoints(ctx context.Context) error {
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.storing = nil
+	}()
+
 	var rejected error
 	for again := true; again; {
 		p.mu.Lock()
 		wanted := p.receipts.toPublish()
+		for _, r := range wanted {
+			p.storing = append(p.storing, r.key.Checksum)
+		}
 		p.mu.Unlock()
+
 		again = false
 		for _, r := range wanted {
 			if err := p.syncCheckpoint(ctx, r); errors.Is(err, errRejected) {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 
@@ -52,6 +53,8 @@ type Publisher struct {
 	receipts receiptQueue
 	// pointers is the committed pointer list as this term last saw it.
 	pointers []checkpoint.Pointer
+	// storing has the checksums of the receipts that syncCheckpoints is working on.
+	storing []string
 	// promotedAt is when the newest checkpoint became the first in the pointer list.
 	promotedAt time.Time
 	// nextParent is what HoldParent returns, and heldParents has the checksums of the held checkpoints.
@@ -176,6 +179,21 @@ func (p *Publisher) Outcomes() map[string]fencing.DeploymentOutcome {
 		found[pointer.Checksum] = fencing.OutcomeRetained
 	}
 	return found
+}
+
+// Checkpoints returns the checksums of the outputs that have a checkpoint, or are about to get one. It lacks those of
+// earlier terms unless isComplete is true, which it is from this term's first promotion on.
+func (p *Publisher) Checkpoints() (checksums sets.Set[string], isComplete bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	checksums = sets.New(p.storing...)
+	for _, r := range p.receipts.toPublish() {
+		checksums.Insert(r.key.Checksum)
+	}
+	for _, pointer := range p.pointers {
+		checksums.Insert(pointer.Checksum)
+	}
+	return checksums, len(p.pointers) > 0
 }
 
 // EnqueuePodStatus queues a pod's entry for status.deployedToPods. The entry may describe a failed

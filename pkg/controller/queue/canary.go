@@ -37,7 +37,7 @@ const maxUndecidedCanaries = 3
 //     that case.
 //   - If the proven template is lost, the leader cannot tell whether a probe is new. It therefore requires only those
 //     probes to pass that passed before the change.
-//   - After a rollback, or if the proven template is lost, the trial of a new or unknown revision includes all waiting
+//   - If the proven template is lost or rolled back, the trial of a new or unknown revision includes all waiting
 //     changes of Ingresses, and a change of listeners.proxyProtocol is observed too. A rejection then freezes the
 //     routes until it is overridden or the template changes.
 func (m *Machine) runCanary(ev *evaluation) {

@@ -20,6 +20,7 @@
 //	verdict.go     merging and holding
 //	fallback.go    what is tried when the base itself fails
 //	upgrade.go     a base that another Ingress library has rendered
+//	resume.go      the first proposal after a rollback
 //	unlisted.go    namespaces that did not fit into the stored inputs
 //	pods.go        receipts, and outputs that pods reject
 //	policy.go      the operator's settings, and the override
@@ -35,14 +36,14 @@
 //   - Without stored inputs, a second fault blocks a new leader, for example a failing template or a served object that
 //     is invalid. Deleting the template or the Leases loses the stored inputs, and also prevents recovery. The inputs
 //     are not stored if a ResourceQuota lacks room for about 40 Secrets.
-//   - If all stored inputs are lost, or a rollback has undone its last edit, an object that has outgrown its
-//     namespace's limit is held, and loses its routes. The same holds for a Secret. The gate blocks the leader instead
-//     if you have lowered the limit below the number of served routes, or if edits within their namespaces' limits
-//     overfill the fleet. Revert the edit that the status names, or use the override.
+//   - If all stored inputs are lost, an object that has outgrown its namespace's limit is held, and loses its
+//     routes. The same holds for a Secret. The gate blocks the leader instead if you have lowered the limit below
+//     the number of served routes, or if edits within their namespaces' limits overfill the fleet. Revert the edit
+//     that the status names, or use the override.
 //   - An object of which only a hash is stored can block a new leader if its check hangs, if pods reject it, or if the
 //     error does not name it.
-//   - If the earlier size of a Secret or ConfigMap is unknown, its namespace can exceed its limit. That is so after a
-//     rollback, or if it changes while no controller leads. It is then left out only if the data of the namespace's
+//   - If the earlier size of a Secret or ConfigMap is unknown, its namespace can exceed its limit. That is so if it
+//     changes during a pin, or while no controller leads. It is then left out only if the data of the namespace's
 //     Secrets and ConfigMaps alone exceeds the limit.
 //   - A route, ListenerSet or policy of a very large namespace needs room like a new one if it changes while no
 //     controller leads. A full fleet can therefore leave it out, even if it has not grown.
@@ -67,15 +68,14 @@
 //   - A return to one of the last five releases does not wait for a busy proxy. If that release has deployed the spec
 //     before, its canary runs only the probes.
 //   - A stored revision with an unknown field is never rendered, because the field may be a protection.
-//   - If you roll back, upgrade and then resume, the newest spec is the only trial template.
 //   - Builds outside a Git checkout have no commit. Give each its own VERSION, or a change of only Go code gets no
 //     canary.
 //   - Installing a harmful release for the second time counts as a return, so its canary does not wait for a busy
 //     proxy.
-//   - A rollback while the controllers may not read Secrets forgets the former templates, the earlier revisions of held
-//     edits and the used override. Remove the override annotation before you resume.
-//   - If you roll back, upgrade and resume, the canary includes all waiting changes and any edit of the template. A
-//     rejection names the release, even if one of those is the cause.
+//   - A rollback while the controllers may not read Secrets forgets the former templates, the inputs of all
+//     checkpoints and the used override. Remove the override annotation before you resume.
+//   - If you roll back an edit of the template, upgrade and resume, the newest spec is the only trial template. A
+//     rejection names the release, even if the edit is the cause.
 //   - Changes of Secrets, deletions of Ingresses, and the edits in a namespace that deletes one are part of a library's
 //     canary. If they make the pod refuse most of its traffic, a correct library is rejected, and needs the override.
 //   - If no proxy can start from the checkpoint and none serves traffic, a new library waits for a minute, and is then

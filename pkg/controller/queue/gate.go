@@ -168,8 +168,12 @@ func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 // explainDeletions says that deleted objects count against a new release. They must, because a release that fails to
 // watch an object sees it as deleted too.
 func (m *Machine) explainDeletions(r refusal) refusal {
+	since := "during the upgrade"
+	if m.base.isPinned {
+		since = "after the pinned checkpoint"
+	}
 	if m.otherRelease && len(m.deleted) > 0 {
-		r.message += ". Objects that were deleted during the upgrade count too, so use the override if they explain this loss"
+		r.message += ". Objects that were deleted " + since + " count too, so use the override if they explain this loss"
 	}
 	return r
 }
@@ -189,8 +193,8 @@ func refuseLostDefault(secret string) []refusal {
 // refuseLostCRDs waits for the objects that have disappeared with their CRD. It allows no percentage, because they are
 // applied again one by one. For example, the route for / would otherwise serve /admin until its protected route is back.
 //
-// The base records the UID of each CRD. After a rollback, the comparison is with the objects that the rollback has
-// kept.
+// The base records the UID of each CRD. If a rollback has left no base, the comparison is with the objects that
+// were rendered last.
 //
 // If the stored inputs are lost, the objects of a reinstalled CRD, or of a missing optional one, count as deleted.
 func (m *Machine) refuseLostCRDs(ev *evaluation) []refusal {

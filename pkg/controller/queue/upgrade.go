@@ -15,7 +15,7 @@ import (
 // They differ only if the template was edited. For example, Friday's typo is still held when Monday's release arrives.
 // The upgraded base then passes, and the typo stays held.
 //
-// The trial templates run as fallbacks. If the base is lost, as after a rollback, the newest template is the only one.
+// The trial templates run as fallbacks. If the base's template is lost, the newest template is the only one.
 
 // isUpgrading reports whether a trial template has yet to replace an outdated base. Strict mode needs no such rule, because it
 // renders only the newest template.

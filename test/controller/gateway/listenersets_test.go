@@ -359,7 +359,7 @@ func TestListenerSet_ResumeKeepsHeldEdit(t *testing.T) {
 	}
 }
 
-func TestListenerSet_ResumeNeverReturnsToUndoneRevision(t *testing.T) {
+func TestListenerSet_ResumeKeepsPinnedRevision(t *testing.T) {
 	effort.SkipIfShort(t)
 	runSets(t, func(_ *testing.T, s *Tenants) {
 		s.SetSettings(smallTeam)
@@ -368,8 +368,10 @@ func TestListenerSet_ResumeNeverReturnsToUndoneRevision(t *testing.T) {
 		}
 		s.RollBackGateways(func() { putSet(s, "team", "undone.example") })
 		s.Always("the undone revision is not served", func(f Files) bool { return !mentions("undone.example")(f) })
+		s.KeepReaching("team")
 
 		putSet(s, "team", manyHosts()...)
+		s.Restart()
 		s.Resume()
 		s.ExpectHeld("holdfast.listenersets team/web")
 	})

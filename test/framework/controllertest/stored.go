@@ -63,6 +63,23 @@ func (s *Scenario) RemoveDeltaReference() {
 	s.WriteIntent(intent)
 }
 
+// ForgetCheckpointInputs leaves the intent as a release that keeps no inputs for checkpoints writes it.
+func (s *Scenario) ForgetCheckpointInputs() {
+	intent := s.Intent()
+	intent.CheckpointInputs = fencing.CheckpointInputs{}
+	s.WriteIntent(intent)
+}
+
+// ForgeCheckpointInputs gives every checkpoint the objects of the newest output, without the signing key.
+func (s *Scenario) ForgeCheckpointInputs() {
+	intent := s.Intent()
+	outputs := intent.CheckpointInputs.Outputs
+	for i := range outputs {
+		outputs[i].Index = outputs[0].Index
+	}
+	s.WriteIntent(intent)
+}
+
 func (s *Scenario) DamageNewestCheckpoint() {
 	s.T.Helper()
 	client := s.Haptic.HapticV1alpha1().HAProxyCfgs(Namespace)

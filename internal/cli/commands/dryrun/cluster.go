@@ -206,7 +206,10 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 		r.owners = routes.OwnersOf(undone).With(routes.OwnersOf(r.served))
 		r.undone = undone
 		hasStoredObjects := lease.Inputs.Index != "" || lease.Inputs.KeptIndex() != ""
-		if hasStoredObjects && isLast {
+		switch {
+		case lease.PinnedInputs() != nil:
+			r.rendered = r.served
+		case hasStoredObjects && isLast:
 			r.rendered = cmp.Or(undone, r.served)
 		}
 		return nil

@@ -61,10 +61,10 @@ type run struct {
 	undone *checkpoint.Output
 	// servedIsIntended is false if the intended output has no checkpoint yet, so that served is older.
 	servedIsIntended bool
-	// rolledBack means that the served output is from a rollback, so the controller no longer has its base.
+	// rolledBack means that the served output is from a rollback, so the removal check judges the resume.
 	rolledBack bool
-	// rendered is the output whose objects the controller has stored. After a rollback, it is the one that was replaced. It is
-	// nil if the objects are not stored, or if that output has no checkpoint.
+	// rendered is the output whose objects the controller has stored. After a rollback to a checkpoint without stored
+	// inputs, it is the one that was replaced. It is nil if no objects are stored, or if that output has no checkpoint.
 	rendered *checkpoint.Output
 	// absentKinds are the optional kinds that the cluster does not serve.
 	absentKinds []model.Kind

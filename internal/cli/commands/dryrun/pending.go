@@ -79,7 +79,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 
 	deployed := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
 	refused := pending.refusals(nil, render.ServedObjects{Table: contents.Of(r.served, nil), Deployed: deployed})
-	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
+	r.report.Warn("no room; the changes of these objects are held", describeRefusals(refused)...)
 	r.warnOfRefusals(pending)
 	r.warnOfGate(pending)
 
@@ -112,7 +112,8 @@ func (r *run) mistakenEdits(pending *rendering) (lines []string) {
 
 	if len(undone) > 0 {
 		slices.Sort(undone)
-		r.report.assume("Mistakes are deployed for the Ingresses whose last edit the rollback has undone: %s.", textutil.List(undone, maxListed))
+		r.report.assume("The pinned checkpoint has no stored inputs, so a mistake in one of these Ingresses takes it offline. "+
+			"Check them before you resume: %s.", textutil.List(undone, maxListed))
 	}
 
 	for _, p := range pending.Problems {
@@ -167,7 +168,7 @@ func (r *run) servesFallback(ctx context.Context) bool {
 }
 
 // warnOfGate predicts the gate's verdict on resuming. After a pause, only the removals by a new template count. After a
-// rollback all do, because the controller cannot tell them from deleted Ingresses.
+// rollback all do, because they may be its unrepaired cause.
 func (r *run) warnOfGate(pending *rendering) {
 	excess := contents.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate,
 		pending.maxRemovedPercent())
