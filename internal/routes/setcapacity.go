@@ -17,7 +17,7 @@ import (
 type setChange struct {
 	set    admit.Replacement
 	routes []admit.Replacement
-	// routesOutsideBase are like routes, but look new although the proxies serve them, for example after a rollback.
+	// routesOutsideBase are like routes, but look new although the proxies serve them, because the stored inputs are lost.
 	routesOutsideBase []admit.Replacement
 }
 
@@ -40,7 +40,7 @@ func (d *Decider) separateSetChanges(
 		after[decl.Object] = decl
 	}
 
-	// The base can lack routes that are served, for example after a rollback.
+	// The base can lack routes that are served, if the stored inputs are lost.
 	isOutsideBase := map[model.Object]bool{}
 	for _, m := range members {
 		if m.inBase == nil && changes.ServedRoutes[m.Object] > 0 {
@@ -130,7 +130,7 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 // changed Ingresses, routes and policies. sizes are those that the served objects would have if all edits of routes
 // were refused.
 //
-// The order matters when a fleet resumes after a rollback, because all objects then look new. Suppose that the fleet is
+// The order matters when the stored inputs are lost, because all objects then look new. Suppose that the fleet is
 // nearly full, and that a tenant has enlarged its set meanwhile. That edit must displace neither the unchanged sets nor
 // the routes that the proxies serve. So those sets are counted first, and those routes get a reservation.
 //
@@ -139,10 +139,8 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 //   - If the stored inputs are lost, a namespace's ListenerSets are held if they exceed its limit, even if they are
 //     being served.
 //   - If a tenant's set admits a guest with a selector, the guest can get that set's edit held, by growing a route
-//     through its own set in the same batch. On resuming, that can take the set offline.
-//   - If a rollback undoes a set's last deployed edit, and the set is edited again before you resume, it needs room
-//     like a new set. In a full fleet, it goes offline. The same holds for a set that is edited while the stored inputs
-//     are lost.
+//     through its own set in the same batch. If the stored inputs are lost, that can take the set offline.
+//   - A set that is edited while the stored inputs are lost needs room like a new set. In a full fleet, it goes offline.
 func (a *admission) addSets(changes []setChange, members []changedMember, sizes map[string]servedSize) []Refusal {
 	redeployed, others := sliceutil.Partition(changes, a.wasDeployed)
 
@@ -225,7 +223,7 @@ func (a *admission) addEachSet(changes []setChange, sizes map[string]servedSize,
 
 		var err error
 		if a.hasTooManyPaths(set.Namespace, sizes) {
-			// The ledger may lack the served routes, for example after a rollback. They would then be refused instead of the set.
+			// The ledger may lack the served routes, if the stored inputs are lost. They would then be refused instead of the set.
 			err = fmt.Errorf("the routes of namespace %s would exceed its limit; delete unused routes or listeners", set.Namespace)
 		} else {
 			err = a.ledger.AdmitSet(change.set, routes, a.roomFor)

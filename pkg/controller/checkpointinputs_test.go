@@ -25,7 +25,7 @@ func TestCheckpointInputs_PinnedRevisionOutlastsFailedSuccessor(t *testing.T) {
 	typo := func(s *Tenants) { s.RouteTo("shop", "typo") }
 	for name, tc := range map[string]struct{ beforeRollback, whilePinned func(*Tenants) }{
 		"held typo":           {typo, func(*Tenants) {}},
-		"restart":             {typo, func(s *Tenants) { s.Restart(); Pass(2 * time.Hour) }},
+		"restart":             {typo, func(s *Tenants) { s.Restart() }},
 		"key rotation":        {typo, func(s *Tenants) { s.RotateKey(); Pass(4 * time.Minute); s.Restart() }},
 		"typo while pinned":   {func(*Tenants) {}, typo},
 		"rejected by HAProxy": {func(*Tenants) {}, func(s *Tenants) { s.SetTag("shop", "faulty") }},
@@ -206,17 +206,17 @@ func TestCheckpointInputs_ArePrunedWithTheirCheckpoints(t *testing.T) {
 	effort.SkipIfShort(t)
 	RunScenario(t, func(t *testing.T, s *Scenario) {
 		s.Spec.Controller.ConfigPublishing.EarlierCheckpoints = new(int32(2))
-		s.Spec.Controller.ConfigPublishing.EarlierCheckpointsMaxAge = &metav1.Duration{Duration: time.Hour}
+		s.Spec.Controller.ConfigPublishing.EarlierCheckpointsMaxAge = &metav1.Duration{Duration: 10 * time.Minute}
 		s.StartSites()
-		for i := range 30 {
+		for i := range 12 {
 			s.SetSite("a/site", fmt.Sprint("edit", i))
 			Pass(time.Duration(1+i%3) * 500 * time.Millisecond)
 		}
 
-		// Besides the template and the piece of namespace b, each checkpoint has an index and the piece of namespace a.
+		// All checkpoints share the template and two pieces. Each has its own index, and its own piece of namespace a.
 		expectCheckpoints := func(want int) {
 			t.Helper()
-			if got := len(s.InputSecrets()); got != 2+2*want {
+			if got := len(s.InputSecrets()); got != 3+2*want {
 				t.Errorf("got %d input Secrets, want those of %d checkpoints", got, want)
 			}
 		}
@@ -224,7 +224,7 @@ func TestCheckpointInputs_ArePrunedWithTheirCheckpoints(t *testing.T) {
 		expectCheckpoints(4)
 		s.Restart()
 		expectCheckpoints(4)
-		Pass(2 * time.Hour)
+		Pass(10 * time.Minute)
 		expectCheckpoints(2)
 	})
 }

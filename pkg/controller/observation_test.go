@@ -170,7 +170,8 @@ func TestObservation_AfterRollback(t *testing.T) {
 	}{
 		"same template":     {resumeWith: harmlessConfig},
 		"reverted template": {resumeWith: firstConfig},
-		"new template":      {resumeWith: LockoutConfig, rejected: true},
+		"new template":      {resumeWith: ConfigHead + "  maxconn 7\n" + SiteTags + SiteBackends},
+		"lockout":           {resumeWith: LockoutConfig, rejected: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runBusyScenario(t, func(_ *testing.T, s *Scenario, _ *ProxyPod) {
@@ -185,7 +186,9 @@ func TestObservation_AfterRollback(t *testing.T) {
 					Pass(20 * time.Second)
 					s.ExpectCondition(v1alpha1.ConditionReady, "True Pinned")
 				}
-				s.Pod.With(func() { s.Pod.RefusesTraffic = func(o fakeagent.Output) bool { return o.Contains("redirected") } })
+				s.Pod.With(func() {
+					s.Pod.RefusesTraffic = func(o fakeagent.Output) bool { return o.Contains("redirected") || o.Contains(LockoutLine) }
+				})
 				s.SetSite("a/a", "redirected")
 				s.SetConfig(tc.resumeWith)
 				s.SetPin("")

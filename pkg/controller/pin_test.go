@@ -391,7 +391,7 @@ func TestPin_KeepsRejectedCanary(t *testing.T) {
 		Pass(20 * time.Second)
 		s.SetPin("")
 		s.Restart()
-		s.ExpectTags("one")
+		s.ExpectTags("two")
 		s.ExpectCanaries(1, s.Pod)
 		s.ExpectCondition(v1alpha1.ConditionReady, "False CanaryFailed")
 	})

@@ -298,7 +298,9 @@ func TestRelease_IsNamedAsCauseAfterRollback(t *testing.T) {
 		s.SetPin("")
 		Pass(2 * TrialTime)
 
-		if causes := s.Intent().History[0].Change.Causes; !slices.Contains(causes, fencing.ChangeCause{Kind: fencing.KindRelease, Name: "v2"}) {
+		// The release is tested first, and the undone change follows.
+		outputs := slices.DeleteFunc(s.Intent().History, func(e fencing.HistoryEntry) bool { return e.Change == nil })
+		if causes := outputs[1].Change.Causes; !slices.Contains(causes, fencing.ChangeCause{Kind: fencing.KindRelease, Name: "v2"}) {
 			t.Errorf("the causes %v lack the release", causes)
 		}
 	})

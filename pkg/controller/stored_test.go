@@ -205,6 +205,7 @@ func TestStoredInputs_StreamedEndpointsAndRetriesWriteNoSecret(t *testing.T) {
 func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 	effort.SkipIfShort(t)
 	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Spec.Controller.ConfigPublishing.EarlierCheckpoints = new(int32(0))
 		s.StartSites()
 		s.SetSite("a/site", "faulty")
 		Pass(time.Second)
@@ -212,6 +213,9 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 			t.Error("the proven revision is not stored")
 		}
 		s.Remove("ConfigMap", "a/site")
+		Pass(time.Minute)
+		s.SetConfig(ConfigHead + "  maxconn 9\n" + SiteTags + SiteBackends) // prunes the checkpoint that has a1
+		Pass(2 * time.Minute)
 		repairTemplate(s)
 		Pass(leader.StoreInterval)
 		if got := len(s.InputSecrets()); got != 5 || s.DeltaSecret(s.Intent()) == nil || s.Stores(`"a1"`) {

@@ -33,7 +33,7 @@ const maxNamespaceCABytes = 1 << 20
 //
 //   - A route and its policy have separate watches. If both are created together, the route can be deployed first,
 //     without verification.
-//   - After a rollback, a policy counts as new. Resuming counts the served Ingresses and routes first, and then the
+//   - If the stored inputs are lost, a policy counts as new. The served Ingresses and routes are counted first, and then the
 //     policies, smallest first. If the fleet is then too full for new routes, the policy is held, and its backends
 //     respond with 500. A tenant can bring a half-full fleet to that point by enlarging its served routes meanwhile.
 //   - A policy is charged for one backend of each target, although the routes to a Service can need several.
