@@ -170,7 +170,7 @@ func TestObservation_AfterRollback(t *testing.T) {
 	}{
 		"same template":     {resumeWith: harmlessConfig},
 		"reverted template": {resumeWith: firstConfig},
-		"new template":      {resumeWith: ConfigHead + "  maxconn 7\n" + SiteTags + SiteBackends},
+		"new template":      {resumeWith: ConfigHead + "  maxconn 6\n" + SiteTags + SiteBackends},
 		"lockout":           {resumeWith: LockoutConfig, rejected: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -22,7 +22,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
-	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
@@ -217,7 +216,7 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 		s.SetConfig(ConfigHead + "  maxconn 9\n" + SiteTags + SiteBackends) // prunes the checkpoint that has a1
 		Pass(2 * time.Minute)
 		repairTemplate(s)
-		Pass(leader.StoreInterval)
+		Pass(time.Second)
 		if got := len(s.InputSecrets()); got != 5 || s.DeltaSecret(s.Intent()) == nil || s.Stores(`"a1"`) {
 			t.Errorf("got %d input Secrets, want only the newest inputs and the delta", got)
 		}
