@@ -85,7 +85,7 @@ func expectColdRender(s *Tenants, objects render.Snapshot) {
 
 func expectNothingForeignStored(s *Tenants) {
 	s.T.Helper()
-	if !s.Stores(`"namespace":"shop"`) || s.Stores(`"namespace":"foreign"`) {
+	if !s.StoresAsBase(`"namespace":"shop"`) || s.StoresAsBase(`"namespace":"foreign"`) {
 		s.T.Error("the stored inputs must have the namespace shop, and not the namespace foreign")
 	}
 }

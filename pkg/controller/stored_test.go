@@ -217,8 +217,8 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 		Pass(2 * time.Minute)
 		repairTemplate(s)
 		Pass(time.Second)
-		if got := len(s.InputSecrets()); got != 5 || s.DeltaSecret(s.Intent()) == nil || s.Stores(`"a1"`) {
-			t.Errorf("got %d input Secrets, want only the newest inputs and the delta", got)
+		if got := len(s.InputSecrets()); got != 6 || s.DeltaSecret(s.Intent()) == nil || s.Stores(`"a1"`) {
+			t.Errorf("got %d input Secrets, want only the newest inputs, the proven template and the delta", got)
 		}
 		Pass(15 * time.Second) // the checkpoint replaces the delta
 		if got := len(s.InputSecrets()); got != 4 || !s.Stores("maxconn 10") || s.Stores(`"a1"`) {

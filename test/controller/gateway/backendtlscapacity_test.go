@@ -123,7 +123,7 @@ func TestCapacity_GrowthBetweenLeadersIsChecked(t *testing.T) {
 	}
 }
 
-// When a fleet resumes after a rollback, all policies look new. A tenant has meanwhile enlarged its older policies, and
+// When a fleet resumes from a checkpoint without stored inputs, all policies look new. A tenant has meanwhile enlarged its older policies, and
 // they must not displace that of shop, whose backend would respond with 500.
 func TestBackendTLS_ResumeAdmitsSmallPoliciesFirst(t *testing.T) {
 	effort.SkipIfShort(t)
@@ -142,6 +142,7 @@ func TestBackendTLS_ResumeAdmitsSmallPoliciesFirst(t *testing.T) {
 		s.Always("the backend of shop is verified", verifiesWith("shop", ca))
 
 		putEvilPolicies(s, 40, 253)
+		s.Restart(s.ForgetCheckpointInputs)
 		s.Resume()
 		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
 		s.ExpectPolicyStatus("shop", policyAccepted...)

@@ -55,13 +55,13 @@ func TestGatewayInputs_Scope(t *testing.T) {
 		s.Remove("Gateway", "foreign/own")
 		s.ExpectUnreachable(Promptly, "foreign")
 		Pass(time.Minute)
-		if !s.Stores(`"resource":"holdfast.grpcroutes"`) {
+		if !s.StoresAsBase(`"resource":"holdfast.grpcroutes"`) {
 			t.Error("the route has left the scope, although its Gateway is only missing")
 		}
 
 		s.PutYAML("Gateway", "foreign/own", "spec: {gatewayClassName: other}")
 		Pass(time.Minute)
-		if s.Stores(`"resource":"holdfast.grpcroutes"`) {
+		if s.StoresAsBase(`"resource":"holdfast.grpcroutes"`) {
 			t.Error("the route is still an input, although its Gateway has another class")
 		}
 	})

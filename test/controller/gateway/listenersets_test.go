@@ -136,7 +136,7 @@ func TestListenerSet_Scope(t *testing.T) {
 		s.ExpectUnreachable(Promptly, "team")
 		Pass(time.Minute)
 		expectSetStatus(s, "team", "Accepted=Pending", "Programmed=Pending")
-		if s.Stores(`"resource":"holdfast.listenersets"`) {
+		if s.StoresAsBase(`"resource":"holdfast.listenersets"`) {
 			t.Error("the set is still an input, although its Gateway has another class")
 		}
 	})
@@ -386,8 +386,8 @@ func putHTTPSet(s *Tenants, key string, listeners int, hostOf func(listener int)
 	s.PutYAML("ListenerSet", key, "spec: {parentRef: {namespace: edge, name: public}, listeners: ["+strings.Join(all, ", ")+"]}")
 }
 
-// A tenant enlarges its sets until they no longer fit. When the fleet resumes after a rollback, it checks the capacity for
-// every object again. The large sets must not displace the sites that it serves.
+// A tenant enlarges its sets until they no longer fit. When the fleet resumes after a rollback, the large sets must not
+// displace the sites that it serves.
 func TestListenerSet_ResumeLeavesRoomForServedRoutes(t *testing.T) {
 	effort.SkipIfShort(t)
 	putSets := func(s *Tenants, listenersEach int, seed string) {

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -180,6 +182,23 @@ func (s *Scenario) Stores(text string) bool {
 		content, err := io.ReadAll(r)
 		return err == nil && bytes.Contains(content, []byte(text))
 	})
+}
+
+// StoresAsBase is like Stores, but reads only the objects of the intended output, and not those of earlier checkpoints.
+func (s *Scenario) StoresAsBase(text string) bool {
+	s.T.Helper()
+	intent := s.Intent()
+	read := func(reference string) []byte {
+		secret, err := s.Core.CoreV1().Secrets(Namespace).Get(s.T.Context(), InputSecretName(intent, reference), metav1.GetOptions{})
+		s.Must(err)
+		content, err := convert.InputContent(secret, reference, math.MaxInt64)
+		s.Must(err)
+		return content
+	}
+
+	var pieces []string
+	s.Must(json.Unmarshal(read(intent.Inputs.Index), &pieces))
+	return slices.ContainsFunc(pieces, func(piece string) bool { return bytes.Contains(read(piece), []byte(text)) })
 }
 
 // StartSites deploys two sites and an endpoint, and waits for their checkpoint.
