@@ -30,6 +30,10 @@ func TestCheckpointInputs_PinnedRevisionOutlastsFailedSuccessor(t *testing.T) {
 		"typo while pinned":   {func(*Tenants) {}, typo},
 		"rejected by HAProxy": {func(*Tenants) {}, func(s *Tenants) { s.SetTag("shop", "faulty") }},
 		"check hangs":         {func(*Tenants) {}, func(s *Tenants) { s.SetTag("shop", "slow") }},
+		"invalid annotation": {func(*Tenants) {}, func(s *Tenants) {
+			s.PutYAML("Ingress", "shop/web", fmt.Sprintf(`{metadata: {annotations: {nginx.ingress.kubernetes.io/backend-protocol: HTTP2}},
+				spec: {ingressClassName: holdfast, rules: [%s]}}`, Rule("shop.example", "/", "web")))
+		}},
 		"failover while resuming": {typo, func(s *Tenants) {
 			s.SetPin("")
 			Pass(time.Second)

@@ -43,9 +43,8 @@
 //   - An object of which only a hash is stored can block a new leader if its check hangs, if pods reject it, or if the
 //     error does not name it.
 //   - If the earlier size of a Secret or ConfigMap is unknown, its namespace can exceed its limit. That is so if it
-//     has changed since the pinned checkpoint, or while no controller leads.
-//     It is then left out only if the data of the namespace's
-//     Secrets and ConfigMaps alone exceeds the limit.
+//     has changed since the pinned checkpoint, or while no controller leads. It is then left out only if the data of
+//     the namespace's Secrets and ConfigMaps alone exceeds the limit.
 //   - A route, ListenerSet or policy of a very large namespace needs room like a new one if it changes while no
 //     controller leads. A full fleet can therefore leave it out, even if it has not grown.
 //   - If the intent's delta is lost, a new leader reads the owners of hosts from the newest checkpoint. A host that is

@@ -144,7 +144,7 @@ func rollbackWithoutControllers(s *scenario) (repair func()) {
 }
 
 // One team's typo is held when the fleet is rolled back for another team, whose repair has a typo too. After a restart and
-// a resume, the first team's site has failed no request, and the other team's undone edit has not returned.
+// a resume, the first team's site has failed no request, and the other team's is served as in the pinned checkpoint.
 func rollbackWithHeldTypo(s *scenario) (repair func()) {
 	shop := s.newHTTPSSite(tenant, "shop")
 	blog := s.newSite(bystander, "blog")
@@ -181,12 +181,13 @@ func rollbackWithHeldTypo(s *scenario) (repair func()) {
 		defer stopWatching()
 		out, err := s.plugin("resume", "--yes")
 		must(s.t, err)
-		if !containsAll(out, "are deployed):\n  * Ingress "+tenant+"/"+shop.name+": ", "has undone: "+bystander+"/"+blog.name+".") {
-			s.t.Error("the preview does not say which typo may be held, and which is deployed")
+		if !containsAll(out, "held or deployed", "* Ingress "+tenant+"/"+shop.name+": ", "* Ingress "+bystander+"/"+blog.name+": ") {
+			s.t.Error("the preview does not list both typos")
 		}
 
 		s.awaitEarlierRevision(tenant+"/"+shop.name, "WouldBreakPath")
-		s.awaitStatus(blog, http.StatusForbidden)
+		s.awaitEarlierRevision(bystander+"/"+blog.name, "WouldBreakPath")
+		s.await("the pinned revision is served", s.served(blog))
 		s.serve(blog)
 		s.put(ingresses, shop.manifest())
 	}
