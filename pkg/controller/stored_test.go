@@ -22,7 +22,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
-	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	. "github.com/holdfast-project/holdfast/test/framework/controllertest"
@@ -205,6 +204,7 @@ func TestStoredInputs_StreamedEndpointsAndRetriesWriteNoSecret(t *testing.T) {
 func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 	effort.SkipIfShort(t)
 	RunScenario(t, func(t *testing.T, s *Scenario) {
+		s.Spec.Controller.ConfigPublishing.EarlierCheckpoints = new(int32(0))
 		s.StartSites()
 		s.SetSite("a/site", "faulty")
 		Pass(time.Second)
@@ -212,10 +212,13 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 			t.Error("the proven revision is not stored")
 		}
 		s.Remove("ConfigMap", "a/site")
+		Pass(time.Minute)
+		s.SetConfig(ConfigHead + "  maxconn 9\n" + SiteTags + SiteBackends) // prunes the checkpoint that has a1
+		Pass(2 * time.Minute)
 		repairTemplate(s)
-		Pass(leader.StoreInterval)
-		if got := len(s.InputSecrets()); got != 5 || s.DeltaSecret(s.Intent()) == nil || s.Stores(`"a1"`) {
-			t.Errorf("got %d input Secrets, want only the newest inputs and the delta", got)
+		Pass(time.Second)
+		if got := len(s.InputSecrets()); got != 6 || s.DeltaSecret(s.Intent()) == nil || s.Stores(`"a1"`) {
+			t.Errorf("got %d input Secrets, want only the newest inputs, the proven template and the delta", got)
 		}
 		Pass(15 * time.Second) // the checkpoint replaces the delta
 		if got := len(s.InputSecrets()); got != 4 || !s.Stores("maxconn 10") || s.Stores(`"a1"`) {

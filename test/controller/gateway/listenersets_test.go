@@ -136,7 +136,7 @@ func TestListenerSet_Scope(t *testing.T) {
 		s.ExpectUnreachable(Promptly, "team")
 		Pass(time.Minute)
 		expectSetStatus(s, "team", "Accepted=Pending", "Programmed=Pending")
-		if s.Stores(`"resource":"holdfast.listenersets"`) {
+		if s.StoresAsBase(`"resource":"holdfast.listenersets"`) {
 			t.Error("the set is still an input, although its Gateway has another class")
 		}
 	})
@@ -359,7 +359,7 @@ func TestListenerSet_ResumeKeepsHeldEdit(t *testing.T) {
 	}
 }
 
-func TestListenerSet_ResumeNeverReturnsToUndoneRevision(t *testing.T) {
+func TestListenerSet_ResumeKeepsPinnedRevision(t *testing.T) {
 	effort.SkipIfShort(t)
 	runSets(t, func(_ *testing.T, s *Tenants) {
 		s.SetSettings(smallTeam)
@@ -368,8 +368,10 @@ func TestListenerSet_ResumeNeverReturnsToUndoneRevision(t *testing.T) {
 		}
 		s.RollBackGateways(func() { putSet(s, "team", "undone.example") })
 		s.Always("the undone revision is not served", func(f Files) bool { return !mentions("undone.example")(f) })
+		s.KeepReaching("team")
 
 		putSet(s, "team", manyHosts()...)
+		s.Restart()
 		s.Resume()
 		s.ExpectHeld("holdfast.listenersets team/web")
 	})
@@ -384,8 +386,8 @@ func putHTTPSet(s *Tenants, key string, listeners int, hostOf func(listener int)
 	s.PutYAML("ListenerSet", key, "spec: {parentRef: {namespace: edge, name: public}, listeners: ["+strings.Join(all, ", ")+"]}")
 }
 
-// A tenant enlarges its sets until they no longer fit. When the fleet resumes after a rollback, it checks the capacity for
-// every object again. The large sets must not displace the sites that it serves.
+// A tenant enlarges its sets until they no longer fit. When the fleet resumes after a rollback, the large sets must not
+// displace the sites that it serves.
 func TestListenerSet_ResumeLeavesRoomForServedRoutes(t *testing.T) {
 	effort.SkipIfShort(t)
 	putSets := func(s *Tenants, listenersEach int, seed string) {
