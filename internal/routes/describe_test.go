@@ -28,10 +28,6 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 		for _, route := range site.Routes {
 			fmt.Fprintln(&out, "route", describeRoute(site.Name.Host, route)+noteIf(site.OnlyChallenges))
 		}
-		for _, target := range site.ProtectedTargets {
-			fmt.Fprintf(&out, "rewrites on %s must not reach %s of %s, which %s protects\n",
-				site.Name.Host, target.Prefix, target.Service, target.ProtectedBy)
-		}
 	}
 	for _, host := range r.Fleet.GatewayHosts {
 		for _, scheme := range slices.Sorted(maps.Keys(host.Tables)) {
@@ -40,6 +36,12 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 					fmt.Fprintln(&out, "route", describeRoute(scheme+"://"+host.Host, route)+noteIf(host.OnlyChallenges != nil))
 				}
 			}
+		}
+	}
+	for _, site := range r.Fleet.Sites {
+		for _, p := range site.ProtectedPaths {
+			routes := map[bool]string{false: "routes", true: "rewrites"}[p.Rewritten]
+			fmt.Fprintf(&out, "other %s to %s refuse %s%s, which %s protects\n", routes, p.Service, site.Name, describePath(p.Path), p.ProtectedBy)
 		}
 	}
 	for _, c := range r.Certificates {
@@ -140,6 +142,12 @@ func describeAccess(a model.Access) (checks []string) {
 	}
 	if a.Guard != nil {
 		checks = append(checks, strings.TrimSuffix("guard "+asJSON(a.Guard), " {}"))
+	}
+	if a.Siblings != nil {
+		checks = append(checks, fmt.Sprintf("refuses protected paths of over %d bytes", a.Siblings.SpelledBytes))
+	}
+	if a.ForgedHeaders != nil {
+		checks = append(checks, "removes "+strings.Join(a.ForgedHeaders, " "))
 	}
 	return checks
 }

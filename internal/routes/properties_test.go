@@ -171,12 +171,13 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 			before[r.Key()] = *r
 		}
 
-		protect.Apply(ingresses, hosts, services.IsClosed, problems)
+		protect.Apply(ingresses, hosts, services.IsClosed, &options, problems)
 		missing := sets.KeySet(before)
 		for r := range f.Routes {
 			missing.Delete(r.Key())
 			allowed := before[r.Key()]
 			allowed.Access.Guard = r.Access.Guard
+			allowed.Access.Siblings = r.Access.Siblings
 			allowed.Path.Widened = allowed.Path.Widened && r.Path.Widened
 			if !r.IsClosed() && !reflect.DeepEqual(allowed, *r) {
 				t.Errorf("seed %d: the open route %v was added or changed", seed, r.Key())

@@ -42,6 +42,8 @@ maps:
   subjects.map:
     template: |
       {{ (ingress).Map "subjects" }}
+  # The protected paths that other routes must refuse, and the headers that they must remove.
+  holdfast.protected-paths.map: {template: "{{ (ingress).Map `protected-paths` }}\n"}
   # The protected expressions and conditions that no other route may pass on to their Service.
   holdfast.protected-matches.map: {template: "{{ (ingress).Map `protected-matches` }}\n"}
   # Hosts that ask for TLS.

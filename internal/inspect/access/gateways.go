@@ -56,7 +56,7 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 
 	for _, name := range s.Tables[scheme] {
 		table := cmp.Or(t.sites[name], noSite)
-		for _, r := range t.routesOfMatches(table, path) {
+		for _, r := range t.routesOfMatches(table, host, path) {
 			if r.redirectsToHTTPS && scheme == model.HTTPS {
 				r = t.afterProxy(r)
 			}
@@ -146,8 +146,8 @@ func (t *Table) choicesIf(when rows.Conditions, value string) (found []rows.Choi
 }
 
 // routesOfMatches returns the most open backend of each match that a request for a path may take in a table.
-func (t *Table) routesOfMatches(table *rows.Site, path string) (found []possibleRoute) {
-	for _, c := range t.choicesFor(table, path) {
+func (t *Table) routesOfMatches(table *rows.Site, host, path string) (found []possibleRoute) {
+	for _, c := range t.withRefusals(host, path, t.choicesFor(table, path)) {
 		r := possibleRoute{pattern: string(c.When), when: c.When, Access: t.access(table, c.Route)}
 		if c.IsIdle() || r.isUnserved() {
 			continue

@@ -18,7 +18,7 @@ type serviceBelow struct {
 
 // routesHiding returns the routes that can get the requests for exactly the path, the scheme and the conditions of a
 // Gateway's route: the one that gets them on the route's own host, and those that lead to its Service on any host that it covers.
-// For example, an open / with the hostname a.x.org hides a protected /admin with the hostname *.x.org.
+// For example, an open /admin with the hostname a.x.org hides a protected /admin with the hostname *.x.org.
 func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
 	host := row.Site.Host
 	scheme := row.Site.Scheme
@@ -106,7 +106,7 @@ func (t *Table) routesToService(s *rows.Site, path string, when rows.Conditions,
 
 	t.checks.Steps += prefixLookupSteps(path)
 	isDecided := false
-	for _, c := range t.choicesFor(s, path) {
+	for _, c := range t.withRefusals(s.Name.Host, path, t.choicesFor(s, path)) {
 		if isDecided && c.Share == 0 {
 			break
 		}

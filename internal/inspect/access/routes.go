@@ -73,7 +73,7 @@ func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
 	siteHasExpressions := len(s.Scan) > 0
 	switch {
 	case row.Site.IsTable() && own[0].Level != Public:
-		// Another route can bypass the protection: for example, an open / for a.x.org hides a protected /admin for *.x.org.
+		// Another route can bypass the protection: for example, an open /admin for a.x.org hides a protected /admin for *.x.org.
 		// A public route needs no such search, because no route is more open.
 		return append(own, t.routesHiding(row)...)
 	case row.Kind == model.Expression:

@@ -145,13 +145,13 @@ func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute
 		}
 		if possible, certain := row.Match(decoded); possible {
 			// A row without a value keeps the literal route.
-			found = append(found, possibleRoute{pattern: row.Key, Access: t.access(s, cmp.Or(row.Value, literal))})
+			found = append(found, possibleRoute{pattern: row.Key, Access: t.access(s, t.unlessRefused(s, path, cmp.Or(row.Value, literal)))})
 			if certain {
 				return found
 			}
 		}
 	}
-	return append(found, possibleRoute{Access: t.access(s, literal)})
+	return append(found, possibleRoute{Access: t.access(s, t.unlessRefused(s, path, literal))})
 }
 
 // literalRoute returns the route that applies if no expression matches.

@@ -13,7 +13,11 @@ type Access struct {
 	ClientPolicy   *ClientPolicy   `json:",omitempty"`
 	Limits         *RateLimits     `json:",omitempty"`
 	Guard          *Guard          `json:",omitempty"`
+	Siblings       *Siblings       `json:",omitempty"`
 	Defaults       AppliedDefaults `json:",omitzero"`
+	// ForgedHeaders are removed from requests, because an authentication server sets them on another route to the same
+	// Service. They are sorted and in lower case, with dashes for all punctuation.
+	ForgedHeaders []string `json:",omitempty"`
 	// Revision is a digest of the object's protections. It is part of the keys of their rows, so that a request never sees a
 	// mixture of old and new rows.
 	Revision string `json:"-"`
@@ -68,4 +72,16 @@ type Guard struct {
 	MatchCase bool `json:",omitempty"`
 	// Optional is true if no served revision of an object asks for the guard. A template without guards may then still render.
 	Optional bool `json:",omitempty"`
+}
+
+// Siblings makes a route refuse the requests for the paths that other routes protect. See ProtectedPath.
+type Siblings struct {
+	// Lists has the IDs of one or two lists of protected paths: that of the route's own host, and that of broader ones.
+	Lists []string
+	// SpelledBytes is the length of the longest protected path to which the route is an exception.
+	SpelledBytes int
+	// Checks identifies the protections of the route. It is an exception to the paths that have the same.
+	Checks string
+	// Rewritten means that the lists are compared with the path that the Service receives.
+	Rewritten bool `json:",omitempty"`
 }

@@ -45,6 +45,15 @@ func (s SiteName) IsTable() bool { return s.Scheme != "" || s.Hostname != "" }
 // IsBroadTable reports whether the site is a table for a wildcard or for all hosts.
 func (s SiteName) IsBroadTable() bool { return s.IsTable() && strings.HasPrefix(s.Host, "*") }
 
+// Covers reports whether the hostname of the site's routes matches every host that name does. The wildcard of an Ingress
+// stands for one label.
+func (s SiteName) Covers(name string) bool {
+	if s.IsTable() {
+		return Covers(s.Host, name)
+	}
+	return s.Host == name || s.Host == AnyHost || s.Host == WildcardOf(name)
+}
+
 // Compare orders names by their stored form.
 func (s SiteName) Compare(other SiteName) int {
 	if strings.HasPrefix(s.Host, other.Host) || strings.HasPrefix(other.Host, s.Host) {

@@ -37,6 +37,8 @@ type Options struct {
 	// IsLibrary is true only for the unmodified Ingress library. Another template may lack the profile "light" or the
 	// variable with the server name, or have rules of its own that this profile would skip.
 	IsLibrary bool
+	// LacksProtectedPaths is true if the template has no map of protected paths, like a copy of the library of release 0.2.0.
+	LacksProtectedPaths bool
 
 	sharedHosts     []string
 	sharedClientCAs []string

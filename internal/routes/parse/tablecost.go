@@ -70,7 +70,7 @@ func copiesOf(table model.SiteName) int {
 	return 1
 }
 
-// addFilters charges for the settings of one rule, and for the closed paths that its rewrite may need.
+// addFilters charges for the settings of one rule.
 func (m *meter) addFilters(c *Draft) {
 	const flagBytes, escapedBytes = 64, 6
 	t := &c.Traffic
@@ -99,13 +99,6 @@ func (m *meter) addFilters(c *Draft) {
 		}
 		if t.Headers != nil {
 			m.StoredBytes += len(strings.Join(t.Headers.RemoveRequest, "")) // a second setting finds their other spellings
-		}
-	}
-
-	if t.NewPath != nil && t.NewPath.KeepsRest && c.To != nil {
-		m.addRows(copiesOf(c.Site)*model.MaxDetours, len(c.Site.String())+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
-		if c.Path.Conditions != nil {
-			m.addRows(copiesOf(c.Site)*model.MaxDetours, model.MaxRowBytes)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
 // maxServiceConditions bounds the conditions of the protected matches of one Service, because each searches the request.
@@ -29,7 +30,7 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 		return
 	}
 
-	own := ownMatch{object: c.revision.Object, serviceMatch: serviceMatch{service: service, Key: draft.Key()}}
+	own := ownMatchOf(draft)
 	if c.isPending {
 		if !c.servedMatches.Has(own) {
 			c.recordPendingMethod(s, draft)
@@ -47,25 +48,31 @@ func (c closer) recordProtectedMatch(s *site, draft *parse.Draft) {
 		return
 	}
 
-	// A match usually has the same row for both schemes, which counts once.
-	key := own.serviceMatch
-	key.Site = model.HostSite(s.Name.Host)
-	if c.countedMatches.Has(key) {
-		conditions = 0
-	}
-
 	path := draft.Path
-	switch {
-	case c.serviceConditions[service]+conditions <= maxServiceConditions:
-		c.countedMatches.Insert(key)
-		c.serviceConditions[service] += conditions
-	case isRewritable:
+	if !c.countConditions(own.serviceMatch, path.Conditions) {
+		if !isRewritable {
+			return // refuseSiblings closes the routes that could bypass the match
+		}
+
 		path.Conditions = &model.Conditions{RPC: path.Conditions.RPC} // refuse all rewrites to the path
-	default:
-		return
 	}
 
 	s.ProtectedMatches = append(s.ProtectedMatches, c.protectedMatch(draft, path))
+}
+
+// countConditions counts the conditions of a match toward the limit of its Service, and reports whether they can be tested.
+func (p *protector) countConditions(match serviceMatch, conditions *model.Conditions) bool {
+	match.Site = model.HostSite(match.Site.Host) // a match usually has the same row for both schemes, which counts once
+	if conditions.Searches() == 0 || p.countedMatches.Has(match) {
+		return true
+	}
+	if p.serviceConditions[match.service]+conditions.Searches() > maxServiceConditions || !rows.FitsProtectedMatch(conditions) {
+		return false
+	}
+
+	p.countedMatches.Insert(match)
+	p.serviceConditions[match.service] += conditions.Searches()
+	return true
 }
 
 // recordPendingMethod handles a pending gRPC match that names only a method, such as Delete. It refuses the rewrites to
@@ -118,4 +125,8 @@ type serviceMatch struct {
 type ownMatch struct {
 	object model.Object
 	serviceMatch
+}
+
+func ownMatchOf(draft *parse.Draft) ownMatch {
+	return ownMatch{object: draft.From.Object, serviceMatch: serviceMatch{service: draft.Target(), Key: draft.Key()}}
 }

@@ -128,7 +128,7 @@ func (c closer) recordOverflow(s *site, path model.Path) {
 
 // closeRestIfOverflowing closes all of a namespace's routes on a rule's host, and returns true, if that host has an overflow
 // and the namespace has more than maxOverflows. The remaining paths of the held revision then need no visit. Those of a
-// table still do, because a more specific hostname can hide them.
+// table still do, because other listeners and hostnames can get their requests.
 func (c closer) closeRestIfOverflowing(rule parse.Rule) bool {
 	isHeld := c.isPending && c.members[c.rank].Held
 	if !isHeld || rule.Site.IsTable() || c.pendingBudget.overflowCount[c.revision.Namespace] <= maxOverflows {
@@ -146,7 +146,7 @@ func (c closer) closeRestIfOverflowing(rule parse.Rule) bool {
 // covers reports whether a route could get the requests for such a path, or could rewrite a request to it.
 func (o overflows) covers(r *model.Route) bool {
 	start, hasOverflow := o[r.From.Namespace]
-	mayRewrite := r.Traffic.Rewrite != nil || r.HasSnippets
+	mayRewrite := r.Traffic.Rewrite != nil || r.Traffic.NewPath != nil || r.HasSnippets
 	return hasOverflow && (mayRewrite || overlap(start, strings.TrimSuffix(r.Path.Start(), "/")))
 }
 

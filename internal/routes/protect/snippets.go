@@ -54,9 +54,7 @@ func (c closer) protectDirectives(s *site, rule parse.Rule) {
 	isEnforced := c.areRefusalsServed(rule.Site)
 	for at := range rule.Snippets {
 		draft := &rule.Snippets[at]
-		for _, prefix := range draft.Targets {
-			c.recordProtectedTarget(s, draft, prefix)
-		}
+		c.recordPath(s, draft, draft.Path)
 
 		refusesForHost := draft.IsClosed() && draft.Path.Snippet.WholeHost
 		if refusesForHost && !isEnforced {

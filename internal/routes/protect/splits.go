@@ -75,7 +75,8 @@ func (m mainServices) hasOtherThan(service, main model.Object) bool {
 func (p *protector) isUnguardableSplit(host *model.Site, r *model.Route, splitService model.Object, reachesProtected bool) bool {
 	// Without rewrites and protected expressions, guards are enough.
 	s := p.sites[host]
-	if s == nil || len(s.rewrites.services)+len(s.protectedPatterns) == 0 {
+	rewrites := func(other *model.Route) bool { return other.Traffic.Rewrite != nil }
+	if s == nil || len(s.protectedPatterns) == 0 && !slices.ContainsFunc(s.WithSnippets(), rewrites) {
 		return false
 	}
 	return slices.ContainsFunc(s.WithSnippets(), func(other *model.Route) bool {

@@ -12,13 +12,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// In the routing tables of the Gateway API, a request could bypass a protected route in three ways. This file closes them:
+// In the routing tables of the Gateway API, a request could bypass a protected route in two ways. This file closes them:
 //
 //   - The route's match is unsupported, so a broader route would get its requests (closeUnmatchable, closeCompetitors).
-//   - Another route replaces a prefix, and so reaches the protected path of the same Service (closeDetours).
 //   - The route does not fit into its map row, so a broader route would get its requests (fitRows).
 
 // unmatchable indexes a table by model.Path.TableKey, because a held route can have thousands of unsupported matches.
@@ -61,7 +59,7 @@ func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
 	if s.byKey[samePath.Key()] != nil || c.fallsToStranger(s, key.path) {
 		return
 	}
-	if added, _ := c.closePath(s, draft.From, path); added != nil {
+	if added := c.closePath(s, draft.From, path); added != nil {
 		added.Action.Status = http.StatusInternalServerError
 	}
 }
@@ -109,98 +107,6 @@ func (p *protector) closeCompetitors(s *site) {
 			}
 		}
 	}
-}
-
-// closeDetours closes the paths that a replaced prefix would turn into a protected path of the same host and Service.
-// For example, if /public is rewritten to /, and /admin has a password, it closes /public/admin. A rewrite to /admin
-// itself is allowed, because its author chose that path, and not the client.
-func (p *protector) closeDetours(s *site) {
-	for _, r := range s.Routes {
-		if r.Traffic.NewPath == nil || !r.Traffic.NewPath.KeepsRest || r.Action.Kind != model.Forward {
-			continue
-		}
-
-		detours, canBeClosed := p.detoursOf(r)
-		if !canBeClosed {
-			p.problems.Report(r.From, model.ReasonPathTaken,
-				"path %s: requests get 403, because its rewrite leads to more than %d protected paths; replace the prefix with a longer one",
-				model.Quote(r.Path.Declared), model.MaxDetours)
-			closeRoute(r)
-			continue
-		}
-
-		for _, path := range detours {
-			path.Conditions = r.Path.Conditions
-			action := model.Action{Kind: model.Close, Status: http.StatusForbidden}
-			closed := &model.Route{From: r.From, Site: s.Name, Path: path, Action: action, Rank: r.Rank, Sequence: p.nextSequence()}
-			if indexed := p.siteFor(s.Name); indexed.byKey[closed.Key()] == nil {
-				indexed.add(closed)
-			}
-		}
-	}
-}
-
-// detoursOf returns the paths that closeDetours must close for a route. canBeClosed is false if there are more than
-// model.MaxDetours, or if one is the route's own path.
-func (p *protector) detoursOf(r *model.Route) (detours []model.Path, canBeClosed bool) {
-	host := r.Site.Host
-	replacement := urlpath.Normalize(r.Traffic.NewPath.Value + "/")
-	for _, draft := range p.protectedServices[r.Service()].drafts {
-		protectedPath := &draft.received
-		// If /public/ is replaced with /, and /admin/ is protected, rest is "admin/", and the detour is /public/admin/.
-		rest, isBelow := strings.CutPrefix(protectedPath.Value, replacement)
-		isClosedBy := func(detour model.Path) bool {
-			closedRest := detour.Value[len(r.Path.Value):]
-			if detour.Kind == model.Exact {
-				return protectedPath.Kind == model.Exact && rest == closedRest
-			}
-			return strings.HasPrefix(rest, closedRest)
-		}
-		isChosenByAuthor := rest == "" // the replacement is the protected path itself
-		if !isBelow || isChosenByAuthor || slices.ContainsFunc(detours, isClosedBy) {
-			continue
-		}
-
-		protectedHost := draft.Site.Host
-		hasSameChecks := draft.From.Object == r.From.Object && !draft.IsClosed()
-		hostsOverlap := model.Covers(host, protectedHost) || model.Covers(protectedHost, host)
-		if hasSameChecks || !hostsOverlap {
-			continue
-		}
-
-		// A shorter prefix covers all spellings of the reserved characters.
-		path := model.Path{Kind: protectedPath.Kind, Value: r.Path.Value + rest}
-		spellings := append(urlpath.Respellings(rest), rest[:min(len(rest), model.MaxDetourBytes)])
-		if commonPrefix := urlpath.CommonPrefix(spellings); commonPrefix != rest {
-			path = model.Prefix(r.Path.Value + commonPrefix)
-		}
-		if path.Value == r.Path.Value || len(detours) == model.MaxDetours {
-			return nil, false
-		}
-
-		detours = append(detours, path)
-	}
-	return detours, true
-}
-
-// receivedPaths returns the paths that the Service of a draft receives. For an expression, those are its literal starts.
-func receivedPaths(draft *parse.Draft) []model.Path {
-	switch replaced := draft.Traffic.NewPath; {
-	case replaced != nil && replaced.KeepsRest:
-		return []model.Path{model.Prefix(urlpath.Normalize(replaced.Value + "/"))}
-	case replaced != nil:
-		return []model.Path{{Kind: model.Exact, Value: urlpath.Normalize(replaced.Value)}}
-	case draft.Path.Kind != model.Expression:
-		return []model.Path{draft.Path}
-	}
-
-	paths := []model.Path{model.Prefix(draft.Path.Value)}
-	if draft.Site.IsTable() {
-		for _, start := range draft.Targets {
-			paths = append(paths, model.Prefix(urlpath.Normalize(urlpath.Escape(start))))
-		}
-	}
-	return paths
 }
 
 // fitRows sorts the routes of a table, and removes some until each row is within its limits.

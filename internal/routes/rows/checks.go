@@ -53,6 +53,8 @@ type CheckReader struct {
 	secure map[string]bool
 	// listeners has the hostnames of the HTTPS listeners.
 	listeners map[string]bool
+	// protected is the index of Refusals, which builds it on first use.
+	protected *protectedIndex
 }
 
 // rowsOf returns the rows of an ID, with "ID|" removed from their keys. The first call builds the index.

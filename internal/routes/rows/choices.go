@@ -147,7 +147,7 @@ func WithoutValues(file string, text []byte) string {
 			parts := conditionsInMap.FindStringSubmatch(match)
 			return fmt.Sprintf("%s(%s)", parts[1], Conditions(parts[2]))
 		})
-	case path.Base(protectedMatchesMap):
+	case path.Base(ProtectedMatchesMap):
 		return conditionsInKey.ReplaceAllString(string(text), "")
 	case path.Base(SettingsMap):
 		return headerFilterRow.ReplaceAllString(string(text), "$1 "+Hidden)

@@ -284,7 +284,7 @@ func (m Maps) settingsByID() map[string][]plan.MapEntry {
 	return byID
 }
 
-// protectedTargets names the rows of addProtectedTargets.
+// protectedTargets names the rows of addRewriteTargets.
 const protectedTargets = "protected paths that a rewrite must not reach"
 
 // readNetwork reads a key such as "4:00001010". See addNetworks.
@@ -334,9 +334,14 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 		r.Settings.Add(userName("rewrite"), strings.ReplaceAll(path, `\`, "$"), rewrite)
 	}
 
-	const guardField = 7
-	if all := strings.SplitN(fields, "|", guardField+1); len(all) > guardField {
-		r.Settings.Add("check for ambiguous paths", "on", all[guardField])
+	if guard := fieldOf(fields, guardField); guard != "" {
+		r.Settings.Add("check for ambiguous paths", "on", guard)
+	}
+	if siblings := readSiblings(fields); siblings != nil {
+		r.Settings.Add("check for paths that other routes protect", "on", fmt.Sprint(*siblings))
+	}
+	if id := fieldOf(fields, forgedHeadersField); id != "" {
+		r.Settings.Add("removal of other routes' auth-response-headers", "on", id)
 	}
 
 	for _, id := range []string{route.ID, route.PathID, r.Host} {

@@ -6,12 +6,12 @@
 // The keys of hosts, exact and string-prefix are a host, or a host and a path. Those of regex-0 to regex-7 are
 // expressions for both. Their value is a route, which in the latter is followed by ">" and its rewrite. A key of
 // settings is an ID and the name of a setting. A key of sources is an ID, the name of a list and the bits of a network,
-// and its value is the verdict. A key of protected-matches is an expression for a Service, a host and a protected
-// match, and its value is "deny".
+// and its value is the verdict. ProtectedPathsMap and ProtectedMatchesMap have the requests that a route refuses because
+// another one protects them.
 //
 // A route has these fields. Those after the Service are omitted if they are empty. The frontend stores it in txn.route.
 //
-//	backend|namespace|Ingress|Service|ID|,flag,flag,|ID of the path|literal segments
+//	backend|namespace|Ingress|Service|ID|,flag,flag,|ID of the path|guard|siblings|siblings of a rewrite|forged headers
 //
 // A route that is closed only until its protections can be enforced is suspended. Its ID is // and the digest of those
 // protections, which the comparison of access reads.
@@ -55,13 +55,10 @@
 // map lists /about before /a.*, because an exact path takes precedence. The first entry that matches selects a row of
 // matches, and HAProxy chooses among them as for any other path.
 //
-// Limitations:
+// A request is looked up in at most four tables, and a match is dropped if its row is too large. Neither opens a protected
+// path, because the routes that then get its requests refuse them. See ProtectedPathsMap.
 //
-//   - A request is looked up in at most four tables. If more hostnames match it, the routes with the broadest ones do
-//     not get the request.
-//   - A match is dropped if its row is too large. If a protected match without hostnames is dropped, another
-//     namespace's route can keep its path from being closed.
-//   - Many matches make the requests of their host expensive. With 256 matches for different query parameters in four
-//     tables, a large request costs HAProxy about 170 times the usual instructions. Fifty matches cost 35 times the
-//     usual if they test different headers, and four times if they test one header.
+// Many matches make the requests of their host expensive. With 256 matches for different query parameters in four
+// tables, a large request costs HAProxy about 170 times the usual instructions. Fifty matches cost 35 times the
+// usual if they test different headers, and four times if they test one header.
 package rows

@@ -46,7 +46,7 @@ type Maps map[string]plan.Map
 // IsLibraryMap reports whether path is one of the Ingress library's maps that are read through Maps.
 func IsLibraryMap(path string) bool {
 	hasPaths := slices.Contains(routeMaps, path) || slices.Contains(TableScanMaps, path)
-	return hasPaths || path == SettingsMap || path == SourcesMap || path == subjectsMap || path == protectedMatchesMap
+	return hasPaths || slices.Contains([]string{SettingsMap, SourcesMap, subjectsMap, ProtectedPathsMap, ProtectedMatchesMap}, path)
 }
 
 // AreOfLibrary reports whether the maps have the layout of the Ingress library.

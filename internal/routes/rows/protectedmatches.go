@@ -3,46 +3,69 @@ package rows
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
-
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// protectedMatchesMap has a regular expression for each model.ProtectedMatch. A guarded route refuses a request if one of
+// ProtectedMatchesMap has a regular expression for each model.ProtectedMatch. A guarded route refuses a request if one of
 // them matches this text, after which the description of the request follows for a Gateway's host:
 //
 //	NAMESPACE/SERVICE|SITE|ID OF THE ROUTE|PATH THAT THE SERVICE RECEIVES
 //	THE NEXT LINE WITH AN ARBITRARY END, OR NOTHING IF THE CLIENT HAS CHOSEN NO PART OF A NEW PATH
-//	THE START OF THE PATH THAT THE CLIENT CANNOT CHOOSE, WHICH IS ALL OF IT WITHOUT A REWRITE
+//	THE START OF THE PATH THAT THE CLIENT CANNOT CHOOSE, WHICH IS ALL OF IT UNLESS THE ROUTE HAS A REWRITE OR SIBLINGS
 //
 // A row does not match if the other paths meet the match too, and so do the conditions as the router reads them. The
 // route's author has then made an exception. For example, the target /admin/$1 is one for /admin/.*, but /$1 is none for /[a-z]*$.
-const protectedMatchesMap = "maps/holdfast.protected-matches.map"
+const ProtectedMatchesMap = "maps/holdfast.protected-matches.map"
 
-// conditionsMark precedes the conditions in a key of protectedMatchesMap.
+// conditionsMark precedes the conditions in a key of ProtectedMatchesMap.
 const conditionsMark = "(?#when)"
 
-func (w *writer) addProtectedMatches(sites []*model.Site) {
-	keys := sets.New[string]()
-	for _, site := range sites {
+func (w *writer) addProtectedMatches(f *model.Fleet) {
+	entries := map[string]plan.MapEntry{}
+	for _, site := range f.Sites {
 		for _, m := range site.ProtectedMatches {
-			keys.Insert(protectedMatchKey(site.Name, m))
+			key := protectedMatchKey(site.Name, m)
+			entries[key] = plan.MapEntry{Key: key, Value: "deny"}
 		}
 	}
 
-	for _, key := range sets.List(keys) {
-		w.add("protected-matches", key, "deny")
+	for _, site := range f.Sites {
+		for _, p := range site.ProtectedPaths {
+			needsMatch := p.NeedsMatch
+			if f.LacksProtectedPaths {
+				needsMatch = p.Rewritten && site.Name.IsTable() // such a template looks only here after it has replaced a prefix
+			}
+			if needsMatch {
+				key := protectedMatchKey(site.Name, p.ProtectedMatch)
+				entries[key] = explainMatch(key, site.Name, &p)
+			}
+		}
 	}
+
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		w.add("protected-matches", entries[key].Key, entries[key].Value)
+	}
+}
+
+// FitsProtectedMatch reports whether a row of ProtectedMatchesMap can test some conditions.
+func FitsProtectedMatch(c *model.Conditions) bool {
+	return len(anyReadingOf(c)+patternOf(c)) <= model.MaxProtectedMatchBytes
 }
 
 func protectedMatchKey(site model.SiteName, m model.ProtectedMatch) string {
 	host := urlpath.QuoteLiteral(site.Host)
-	if suffix, isWildcard := strings.CutPrefix(site.Host, "*"); isWildcard && site.IsTable() {
+	switch suffix, isWildcard := strings.CutPrefix(site.Host, "*"); {
+	case isWildcard && (site.IsTable() || site == model.AnySite):
 		host = `[^|]*` + urlpath.QuoteLiteral(suffix)
+	case isWildcard:
+		host = `[^|.]*` + urlpath.QuoteLiteral(suffix)
 	}
 
 	// A route with the same protections has already checked the request.
@@ -64,6 +87,8 @@ func protectedMatchKey(site model.SiteName, m model.ProtectedMatch) string {
 	path := e.Pattern
 	if m.Path.Expression != nil {
 		path = e.LinePattern
+	} else if m.Path.Kind == model.Exact {
+		path = urlpath.QuoteLiteral(strings.TrimSuffix(urlpath.Decode(m.Path.Value), "/")) + "/?$"
 	}
 	if path = withinLine.Replace(path); e.MaxPathBytes > 0 {
 		// A path that is too long to evaluate counts as a match.
@@ -79,7 +104,7 @@ func protectedMatchKey(site model.SiteName, m model.ProtectedMatch) string {
 
 	anyReading := anyReadingOf(&conditions)
 	routersReading := patternOf(&conditions)
-	if len(anyReading+routersReading) > model.MaxProtectedMatchBytes {
+	if !FitsProtectedMatch(&conditions) {
 		// Without its conditions, the row refuses all rewrites to the path.
 		anyReading = ""
 		routersReading = ""

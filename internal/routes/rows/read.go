@@ -15,7 +15,7 @@ const (
 )
 
 // Route is the value of a route's row: "backend|namespace|row name|service|ID|flags|path ID". Missing fields are
-// empty. A field for the guard and a rewrite may follow in the row. Route omits both.
+// empty. The fields of routeValue.String and a rewrite may follow in the row. Route omits them.
 type Route struct {
 	// RowName is the stored form of the object's kind and name, which Object decodes.
 	// Service is "namespace/name" if it is in another namespace.

@@ -1,9 +1,6 @@
 package rows
 
 import (
-	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -32,19 +29,4 @@ func encodeRewrite(r *model.Rewrite, e *urlpath.Expression) string {
 		}
 		return `\` + group[1:]
 	})
-}
-
-// addProtectedTargets writes the paths to which other Ingresses must not rewrite requests. Each row has the form
-// "HOST|NAMESPACE|SERVICE|HEX_PREFIX PREFIX_LENGTH|INGRESS".
-func (w *writer) addProtectedTargets(sites []*model.Site) {
-	targets := map[string]string{}
-	for _, site := range sites {
-		for _, t := range site.ProtectedTargets {
-			targets[fmt.Sprintf("%s|%s|%s|%X", site.Name, t.Service.Namespace, t.Service.Name,
-				t.Prefix)] = fmt.Sprintf("%d|%s", len(t.Prefix), t.ProtectedBy.Name)
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(targets)) {
-		w.add("sources", key, targets[key])
-	}
 }

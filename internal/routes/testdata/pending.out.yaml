@@ -37,6 +37,11 @@ Sites:
       Value: /new/
   - Access:
       Guard: {}
+      Siblings:
+        Checks: none
+        Lists:
+        - d48519640db52987
+        SpelledBytes: 1
     Action:
       Backend: a_web_80
       Kind: Forward
@@ -56,6 +61,6 @@ Sites:
 string-prefix.map: |
   x.example/admin/ a_web_80.features|a|admin|web|a/admin/1bf06f7e|,allowlist,client,||0
   y.example/admin/ closed_route|a|admin||//1bf06f7e
-  y.example/ a_web_80|a|open|web||||0
+  y.example/ a_web_80|a|open|web||||0|1;none;d48519640db52987
   y.example/new/ closed_route|a|new||//1bf06f7e
   z.example/ closed_route|a|new||//1bf06f7e

@@ -7,16 +7,6 @@ Sites:
 - Host: '*'
 - Host: x.example
   Owner: a
-  ProtectedTargets:
-  - Ingress:
-      Kind: Ingress
-      Name: admin
-      Namespace: a
-    Prefix: /app/admin/
-    Service:
-      Kind: Service
-      Name: web
-      Namespace: a
   Routes:
   - Access:
       Guard: {}
@@ -32,6 +22,12 @@ Sites:
       Value: /app/admin/
   - Access:
       Guard: {}
+      Siblings:
+        Checks: none
+        Lists:
+        - 2788f4d4e2d2c796
+        Rewritten: true
+        SpelledBytes: 1
     Action:
       Backend: a_web_80.features
       Kind: Forward

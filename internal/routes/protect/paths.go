@@ -1,0 +1,180 @@
+package protect
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// protectedPath is a path of a draft: either as clients ask for it, or as its Service receives it.
+type protectedPath struct {
+	model.ProtectedMatch
+	draft *parse.Draft
+	rank  int
+	// start is that of Path.
+	start string
+	// checks is a result of checksOf, or refusesAll.
+	checks                string
+	isReceived, isPending bool
+	// selectsClients is true for a source list or authentication, and onlyLimitsRate if there is nothing but a rate limit.
+	selectsClients, onlyLimitsRate bool
+}
+
+// noChecks stands for a route that admits all requests, and refusesAll for a path that has no working route.
+const noChecks, refusesAll = "none", "closed"
+
+// checksOf returns a text that is equal for the routes that have the same protections.
+func (p *protector) checksOf(r *model.Route) string {
+	if !hasMember(r) {
+		return noChecks
+	}
+
+	m := p.members[r.Rank]
+	checks := r.Access.Revision
+	if m.Inherited.Kinds != 0 && r.Access.Defaults.Exempt == "" {
+		checks += fmt.Sprintf("%d%s", m.Inherited.Kinds, m.Inherited.Satisfy)
+	}
+	if !r.Site.IsTable() {
+		checks += m.Refusals // in a table, a refusal is a closed route of its own
+	}
+	if checks == "" {
+		return noChecks
+	}
+	return checks
+}
+
+// recordPath remembers a protected draft for refuseSiblings. path is its own or, if that cannot be served, a prefix of it.
+func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
+	if c.pendingBudget.isDryRun || draft.To == nil || draft.IsChallenge() {
+		return
+	}
+
+	entry := protectedPath{draft: draft, rank: c.rank, checks: refusesAll, isPending: c.isPending, selectsClients: c.revision.SelectsClients()}
+	hasOnlyLimits := c.revision.Protections == parse.Protections{Limits: c.revision.Limits}
+	entry.onlyLimitsRate = hasOnlyLimits && !c.revision.Closed && !c.revision.Inherited.Kinds.Has(^parse.RateLimits)
+	services := []model.Object{draft.Target()}
+	if r := s.byKey[draft.Key()]; r != nil && r.Rank == c.rank && !r.IsClosed() && !c.isPending {
+		entry.checks = c.checksOf(r)
+		services = append(services, canariesOf(r)...)
+	}
+
+	add := func(path model.Path, isReceived bool) {
+		each := entry
+		each.ProtectedMatch = c.protectedMatch(draft, path)
+		each.start = path.Start()
+		each.isReceived = isReceived
+		for _, service := range services {
+			c.siblings.paths.add(service, draft.Site.Host, &each)
+		}
+	}
+	if entry.checks == noChecks || c.isPending && c.siblings.served.Has(ownMatchOf(draft)) {
+		return
+	}
+
+	if !c.isPending {
+		c.siblings.served.Insert(ownMatchOf(draft))
+	}
+
+	c.siblings.schemes.Insert(originScheme{draft.From, draft.Site.Scheme})
+	if path.Snippet == nil && c.isProtected(c.revision) {
+		add(askedPath(draft, path), false)
+	}
+	for _, received := range receivedPaths(draft, path) {
+		add(received, true)
+	}
+}
+
+func canariesOf(r *model.Route) (services []model.Object) {
+	for _, split := range r.Action.Splits {
+		if split.Selector != nil {
+			services = append(services, split.Backend.Service)
+		}
+	}
+	return services
+}
+
+// askedPath returns the requests that a draft protects. An expression that only spells out a path counts as an exact path.
+func askedPath(draft *parse.Draft, path model.Path) model.Path {
+	switch e := path.Expression; {
+	case e == nil && draft.Loose:
+		return model.Prefix(strings.TrimSuffix(path.Value, "/"))
+	case e == nil:
+		path.Conditions = draft.Path.Conditions
+	case e.Pattern == urlpath.QuoteLiteral(strings.TrimSuffix(e.Starts[0], "/"))+"$":
+		return model.Path{Kind: model.Exact, Value: urlpath.Escape(strings.TrimSuffix(e.Starts[0], "/")), Conditions: path.Conditions}
+	}
+	return path
+}
+
+// receivedPaths returns the paths that the Service of a draft receives, without conditions. For an expression, those
+// are its literal starts.
+func receivedPaths(draft *parse.Draft, path model.Path) (paths []model.Path) {
+	switch replaced := draft.Traffic.NewPath; {
+	case replaced != nil && replaced.KeepsRest:
+		return []model.Path{model.Prefix(urlpath.Normalize(replaced.Value + "/"))}
+	case replaced != nil:
+		return []model.Path{{Kind: model.Exact, Value: urlpath.Normalize(replaced.Value)}}
+	case path.Kind != model.Expression:
+		paths = append(paths, model.Path{Kind: path.Kind, Value: path.Value})
+	}
+
+	for _, start := range draft.Targets {
+		paths = append(paths, model.Prefix(urlpath.Escape(start)))
+	}
+	return paths
+}
+
+// byService has some entries by their Service and host.
+type byService[T any] map[model.Object]map[string][]T
+
+func (b byService[T]) add(service model.Object, host string, entry T) {
+	if b[service] == nil {
+		b[service] = map[string][]T{}
+	}
+	b[service][host] = append(b[service][host], entry)
+}
+
+// near returns the entries of some Services that may have a host in common with a site. sharesHosts decides that.
+func (b byService[T]) near(services []model.Object, site model.SiteName) (entries []T) {
+	for _, service := range services {
+		if b[service] == nil {
+			continue
+		}
+
+		hosts := model.Covering(site.Host)
+		if site.IsBroadTable() {
+			hosts = slices.Sorted(maps.Keys(b[service]))
+		}
+		for _, host := range hosts {
+			entries = append(entries, b[service][host]...)
+		}
+	}
+	return entries
+}
+
+// sharesHosts reports whether a route can get requests for a host that the routes of a protected site cover.
+func sharesHosts(r *model.Route, protected model.SiteName) bool {
+	return protected.Covers(r.Site.Host) || protected.IsTable() && r.Site.IsTable() && r.Site.Covers(protected.Host)
+}
+
+// servicesOf returns the Services among which the requests of a route's match are divided, starting with its own.
+func servicesOf(s *site, r *model.Route) []model.Object {
+	services := []model.Object{r.Service()}
+	for _, split := range r.Action.Splits {
+		services = append(services, split.Backend.Service)
+	}
+
+	if r.Weight != nil {
+		for _, other := range s.Routes {
+			if r.SharesMatchWith(other) && !slices.Contains(services, other.Service()) {
+				services = append(services, other.Service())
+			}
+		}
+	}
+	return services
+}
