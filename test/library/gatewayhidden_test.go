@@ -66,7 +66,7 @@ func TestGateway_ClosesProtectedPathThatOpenRouteHides(t *testing.T) {
 	}
 }
 
-func TestGateway_ClosesOpenRouteThatHidesTooManyPaths(t *testing.T) {
+func TestGateway_RefusesManyHiddenPaths(t *testing.T) {
 	effort.SkipIfShort(t)
 	p, objects := startGatewayPod(t)
 	var matches []string
@@ -78,14 +78,18 @@ func TestGateway_ClosesOpenRouteThatHidesTooManyPaths(t *testing.T) {
 	for n := range hosts {
 		objects += httpRouteYAML(2+n, fmt.Sprint("shop/site", n), fmt.Sprintf("h%d.x.org", n), toWeb)
 	}
-	p.deploy(objects)
 
-	for n := range hosts {
-		p.expect(authCase{name: fmt.Sprint("host ", n), host: fmt.Sprintf("h%d.x.org", n), path: "/admin63", status: 403})
+	// An earlier template needs a closed route for each host and path, and closes the open routes for which there is no room.
+	for _, newestStatus := range []int{200, 403} {
+		p.deploy(objects)
+		for n := range hosts {
+			p.expect(authCase{name: fmt.Sprint("host ", n), host: fmt.Sprintf("h%d.x.org", n), path: "/admin63", status: 403})
+		}
+		p.expect(
+			authCase{name: "oldest host", host: "h0.x.org", path: "/", status: 200},
+			authCase{name: "newest host", host: "h19.x.org", path: "/", status: newestStatus})
+		p.edit = withoutProtectedPaths(p.edit)
 	}
-	p.expect(
-		authCase{name: "oldest host", host: "h0.x.org", path: "/", status: 200},
-		authCase{name: "newest host", host: "h19.x.org", path: "/", status: 403})
 }
 
 // overlappingRoute has one match, and one Service of matchingPod.

@@ -162,10 +162,6 @@ func allowedStatuses(t *testing.T, out *render.RenderedOutput, routes []drawnRou
 	return []int{http.StatusOK}
 }
 
-func hasProblem(out *render.RenderedOutput, name string) bool {
-	return slices.ContainsFunc(out.Problems, func(p model.Problem) bool { return p.Object.Name == name })
-}
-
 func TestProtections_HoldAroundEachLimit(t *testing.T) {
 	effort.SkipIfShort(t)
 	t.Parallel()
@@ -182,7 +178,9 @@ func TestProtections_HoldAroundEachLimit(t *testing.T) {
 		} else {
 			tc.refused = append(tc.refused, plainA+"/")
 		}
-		if out := p.check(name, tc); hasProblem(out, "site") == fits {
+
+		out := p.check(name, tc)
+		if slices.ContainsFunc(out.Problems, func(problem model.Problem) bool { return problem.Object.Name == "site" }) == fits {
 			t.Errorf("%s: problems = %v", name, out.Problems)
 		}
 	}

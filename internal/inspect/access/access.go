@@ -57,6 +57,8 @@ type Access struct {
 	// suspended is true if the route is closed only until its protections can be enforced, for example until its password
 	// Secret exists.
 	suspended bool
+	// isRefusal is true if the request goes to another route, which refuses it because Object protects it.
+	isRefusal bool
 	// awaitsBackend is true if it is suspended until its Service exists or is granted.
 	awaitsBackend         bool
 	httpsOnly, allowsHTTP bool
@@ -102,6 +104,7 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a := &Access{Object: route.Object().Clone(), Level: None, listedNetworks: len(c.Allow) + len(c.Deny)}
 	a.revision = strings.Clone(route.Revision())
 	a.suspended = route.IsSuspended()
+	a.isRefusal = route.IsRefusal()
 	a.awaitsBackend = route.AwaitsBackend()
 	a.httpsOnly = c.HTTPSOnly
 	a.allowsHTTP = c.AllowHTTP

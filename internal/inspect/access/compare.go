@@ -150,6 +150,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 		})
 	}
 
+	c.Weakened = withoutRepeatedRefusals(c.Weakened)
 	c.Removed = limitRemoved(c.Removed)
 	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
 		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
@@ -245,6 +246,8 @@ func (c *comparison) compareHost(host string) bool {
 		if paths, ok = withOtherCases(paths); !ok {
 			return false
 		}
+	} else {
+		paths = c.withRefusedCases(schemes[0], host, paths)
 	}
 
 	for _, start := range paths {
@@ -366,7 +369,8 @@ func (c *comparison) compareSuccessors(earlier Removed, successors []possibleRou
 		}
 
 		hadSomethingToLose := wasProtected || taken.requiresHTTPS() || taken.passesThrough() || taken.verification.isUsed
-		mayBeWeaker := hadSomethingToLose && !next.redirectsToHTTPS
+		isStillRefused := earlier.access.isRefusal && next.isRefusal
+		mayBeWeaker := hadSomethingToLose && !next.redirectsToHTTPS && !isStillRefused
 		if mayBeWeaker && !unmatched[next.pattern] && c.mayTake(next, earlier.routes) {
 			hidesAccess := next.suspended && !earlier.access.isClosedLike(next.Access)
 			switch {

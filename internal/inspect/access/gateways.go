@@ -177,6 +177,9 @@ func (t *Table) routesOfMatches(table *rows.Site, host, path string) (found []po
 func (c *comparison) earlierRoutes(scheme, host, path string) []possibleRoute {
 	routes := c.before.routesByScheme(scheme, host, path)
 	for at, r := range routes {
+		if r.isRefusal {
+			routes[at].Access = c.before.protectionBehind(r.Access)
+		}
 		if r.redirectsToHTTPS && r.Redirects {
 			routes[at].Access = slices.MinFunc(c.before.routesByScheme(model.HTTPS, host, path), byLevel).Access
 		}

@@ -25,6 +25,8 @@ type Table struct {
 	budget           budget
 	// byService is the index of sitesLeadingTo, which builds it on first use.
 	byService map[serviceBelow][]*rows.Site
+	// protectors is the index of protectionBehind, which builds it on first use.
+	protectors map[objectRevision]*Access
 }
 
 type hostRoute struct {

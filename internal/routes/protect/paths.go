@@ -25,6 +25,11 @@ type protectedPath struct {
 	selectsClients, onlyLimitsRate bool
 }
 
+// isPattern reports whether the path has variable text before its end, as /users/[^/]+/edit does.
+func (path *protectedPath) isPattern() bool {
+	return path.Path.Expression != nil && path.Path.Expression.MaxPathBytes > 0
+}
+
 // noChecks stands for a route that admits all requests, and refusesAll for a path that has no working route.
 const noChecks, refusesAll = "none", "closed"
 
@@ -50,11 +55,14 @@ func (p *protector) checksOf(r *model.Route) string {
 
 // recordPath remembers a protected draft for refuseSiblings. path is its own or, if that cannot be served, a prefix of it.
 func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
-	if c.pendingBudget.isDryRun || draft.To == nil || draft.IsChallenge() {
+	if c.pendingBudget.isDryRun || draft.To == nil || draft.IsChallenge() || c.isPending && c.siblings.served.Has(matchOf(draft)) {
 		return
 	}
 
 	entry := protectedPath{draft: draft, rank: c.rank, checks: refusesAll, isPending: c.isPending, selectsClients: c.revision.SelectsClients()}
+	entry.ProtectedMatch = model.ProtectedMatch{
+		Service: draft.Target(), ProtectedBy: c.revision.Object, Revision: draft.Access.Revision, Closed: draft.IsClosed(),
+	}
 	hasOnlyLimits := c.revision.Protections == parse.Protections{Limits: c.revision.Limits}
 	entry.onlyLimitsRate = hasOnlyLimits && !c.revision.Closed && !c.revision.Inherited.Kinds.Has(^parse.RateLimits)
 	services := []model.Object{draft.Target()}
@@ -65,19 +73,19 @@ func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
 
 	add := func(path model.Path, isReceived bool) {
 		each := entry
-		each.ProtectedMatch = c.protectedMatch(draft, path)
+		each.Path = path
 		each.start = path.Start()
 		each.isReceived = isReceived
 		for _, service := range services {
 			c.siblings.paths.add(service, draft.Site.Host, &each)
 		}
 	}
-	if entry.checks == noChecks || c.isPending && c.siblings.served.Has(ownMatchOf(draft)) {
+	if entry.checks == noChecks {
 		return
 	}
 
 	if !c.isPending {
-		c.siblings.served.Insert(ownMatchOf(draft))
+		c.siblings.served.Insert(matchOf(draft))
 	}
 
 	c.siblings.schemes.Insert(originScheme{draft.From, draft.Site.Scheme})
@@ -87,6 +95,21 @@ func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
 	for _, received := range receivedPaths(draft, path) {
 		add(received, true)
 	}
+
+	// A rewrite of /strip/(.*) to /$1 can also complete a match that no prefix describes, such as /[a-z]+/edit.
+	isVariable := path.Expression != nil && !path.Expression.IsCatchAll || path.Conditions != nil && path.Conditions.RPC != ""
+	entry.IsUnserved = isUnservedWithoutStart(draft, path)
+	if path.Snippet == nil && (isVariable || entry.IsUnserved) {
+		add(path, true)
+	}
+}
+
+// isUnservedWithoutStart reports whether a draft cannot be served as it is, and nothing is known about its paths.
+func isUnservedWithoutStart(draft *parse.Draft, prefix model.Path) bool {
+	if e := draft.Path.Expression; e != nil {
+		return prefix.Expression == nil && prefix.Value == "/" && !e.IsCatchAll && slices.Contains(draft.Targets, "/")
+	}
+	return prefix.Value == "/" && (draft.Unmatchable || draft.Err != nil)
 }
 
 func canariesOf(r *model.Route) (services []model.Object) {

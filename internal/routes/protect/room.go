@@ -47,7 +47,6 @@ func (p *protector) divideRoom() map[account]int {
 	// Measure what each account needs, by closing the paths in a protector that is then discarded.
 	dryRun := newProtector(p.members, p.hosts, p.isServiceClosed, model.Problems{})
 	dryRun.pendingBudget.isDryRun = true
-	dryRun.rewrittenServices = p.rewrittenServices
 	for _, m := range p.members {
 		if m.Pending != nil {
 			dryRun.closeBypassesOf(m)

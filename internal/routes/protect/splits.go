@@ -73,11 +73,9 @@ func (m mainServices) hasOtherThan(service, main model.Object) bool {
 // isUnguardableSplit reports whether a split must be removed, because a rewrite or an expression could bypass a guard. reachesProtected is
 // true if a protected route with another main Service also leads to the split's Service.
 func (p *protector) isUnguardableSplit(host *model.Site, r *model.Route, splitService model.Object, reachesProtected bool) bool {
-	// Without rewrites and protected expressions, guards are enough.
 	s := p.sites[host]
-	rewrites := func(other *model.Route) bool { return other.Traffic.Rewrite != nil }
-	if s == nil || len(s.protectedPatterns) == 0 && !slices.ContainsFunc(s.WithSnippets(), rewrites) {
-		return false
+	if s == nil {
+		return false // nothing is protected here
 	}
 	return slices.ContainsFunc(s.WithSnippets(), func(other *model.Route) bool {
 		isSibling := other.Rank != r.Rank && other.From.Namespace == r.From.Namespace
@@ -85,14 +83,14 @@ func (p *protector) isUnguardableSplit(host *model.Site, r *model.Route, splitSe
 			return false
 		}
 
-		splitBypassesOther := reachesProtected && p.canBypassGuard(s, r, other)
-		otherBypassesSplit := other.Service() == splitService && p.canBypassGuard(s, other, r)
+		splitBypassesOther := reachesProtected && p.canBypassGuard(r, other)
+		otherBypassesSplit := other.Service() == splitService && p.canBypassGuard(other, r)
 		return splitBypassesOther || otherBypassesSplit
 	})
 }
 
 // canBypassGuard reports whether requests on the route from could reach the protected paths of the route to, despite a guard.
-func (p *protector) canBypassGuard(s *site, from, to *model.Route) bool {
+func (p *protector) canBypassGuard(from, to *model.Route) bool {
 	rewritesPaths := from.Traffic.Rewrite != nil
-	return p.mayDeny(to) && (rewritesPaths || len(s.protectedPatterns[to.Service()]) > 0)
+	return p.mayDeny(to) && (rewritesPaths || slices.ContainsFunc(p.siblings.paths[to.Service()][to.Site.Host], (*protectedPath).isPattern))
 }

@@ -19,6 +19,11 @@ import (
 //   - The route's match is unsupported, so a broader route would get its requests (closeUnmatchable, closeCompetitors).
 //   - The route does not fit into its map row, so a broader route would get its requests (fitRows).
 
+// scopedPath is a path that concerns one namespace, or allNamespaces.
+type scopedPath struct{ namespace, path string }
+
+const allNamespaces = ""
+
 // unmatchable indexes a table by model.Path.TableKey, because a held route can have thousands of unsupported matches.
 type unmatchable struct {
 	// routed has the path of each route for its namespace, and for all namespaces if it has no conditions.

@@ -38,11 +38,8 @@ func (w *writer) addProtectedMatches(f *model.Fleet) {
 
 	for _, site := range f.Sites {
 		for _, p := range site.ProtectedPaths {
-			needsMatch := p.NeedsMatch
-			if f.LacksProtectedPaths {
-				needsMatch = p.Rewritten && site.Name.IsTable() // such a template looks only here after it has replaced a prefix
-			}
-			if needsMatch {
+			// A template without lists looks only here after it has replaced a prefix.
+			if p.NeedsMatch || f.LacksProtectedPaths && p.Rewritten && site.Name.IsTable() {
 				key := protectedMatchKey(site.Name, p.ProtectedMatch)
 				entries[key] = explainMatch(key, site.Name, &p)
 			}

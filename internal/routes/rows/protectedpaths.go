@@ -138,7 +138,7 @@ func (w *writer) addRewriteTargets(sites []*model.Site) {
 		for _, p := range site.ProtectedPaths {
 			start := p.Path.Start()
 			key := fmt.Sprintf("%s|%s|%s|%X", site.Name, p.Service.Namespace, p.Service.Name, start[:min(len(start), maxListedBytes)])
-			if p.Rewritten && !site.Name.IsTable() && !w.written[key] {
+			if p.Rewritten && !p.NeedsMatch && !site.Name.IsTable() && !w.written[key] {
 				w.written[key] = true
 				w.add("sources", key, fmt.Sprintf("%d|%s", len(start), p.ProtectedBy.Name))
 			}

@@ -60,8 +60,14 @@ func (r listRow) refuses(s *model.Siblings) bool {
 func (r listRow) closedRoute() string {
 	namespace, rest, _ := strings.Cut(r.protector, "/")
 	rowName, revision, _ := strings.Cut(rest, "/")
-	return strings.Join([]string{ClosedBackend, namespace, rowName, "", suspendedID + revision}, "|")
+	return strings.Join([]string{ClosedBackend, namespace, rowName, "", suspendedID + revision, "," + refusalFlag + ","}, "|")
 }
+
+// refusalFlag is in no output.
+const refusalFlag = "refusal"
+
+// IsRefusal reports whether the route is a result of Refusals.
+func (r Route) IsRefusal() bool { return r.hasFlag(refusalFlag) }
 
 // Refusals returns the requests for a host and a path that a route certainly refuses, because a sibling protects them.
 // Each is a closed route of that sibling, with its conditions. The outputs of release 0.2.0 and earlier have none.
