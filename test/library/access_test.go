@@ -2,6 +2,7 @@ package library
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -106,7 +107,9 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 		p.Deploy(out.Output)
 		table := access.New(out.Plan.Maps)
 		weakened := access.Compare(before, out.Plan.Maps, nil).Weakened
+		earlier := access.New(before)
 		before = out.Plan.Maps
+		wasRefused := maps.Clone(refused)
 
 		connections := map[string]net.Conn{}
 		for i := range 2 * domains {
@@ -125,7 +128,12 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 					} else if status == http.StatusUnauthorized {
 						observed = min(observed, access.Authenticated)
 					}
-					if refused[request] && status < http.StatusBadRequest {
+
+					// If /a/B was refused only for the sake of /a/b, it may admit the clients that /a/b admitted.
+					usual := strings.ToLower(path)
+					wasAdmittedAsUsual := usual != path && !wasRefused[host+usual+" from "+source] &&
+						accessOf(earlier, host, path).Object == accessOf(earlier, host, usual).Object
+					if refused[request] && status < http.StatusBadRequest && !wasAdmittedAsUsual {
 						opened++
 						if !reported {
 							t.Errorf("round %d: %s is admitted now, but no weakening is reported", round, request)

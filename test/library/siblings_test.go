@@ -285,6 +285,16 @@ func TestSiblings_RemoveForgedIdentity(t *testing.T) {
 			}
 		}
 
+		manyNames := forged + " " + strings.Repeat("a", 200) + ":1"
+		for n := range 60 {
+			manyNames += fmt.Sprintf(" name-%030d:1", n)
+		}
+		if got := p.send(false, plainA+"/public"+manyNames); got.status != http.StatusForbidden {
+			t.Errorf("%s: a request with too many headers to search got %d, want 403", kind, got.status)
+		}
+		if got := p.send(false, plainA+"/public X-User:root"); got.status != http.StatusOK || got.header["User"] != nil {
+			t.Errorf("%s: the usual spelling got %d and %v, want 200 without a user", kind, got.status, got.header)
+		}
 		if got := p.send(false, plainA+"/app Verdict:200"+forged).header["User"]; !slices.Equal(got, []string{"ann"}) {
 			t.Errorf("%s: the protected path got the users %q, want ann", kind, got)
 		}
@@ -306,6 +316,7 @@ func TestSiblings_CloseTLSRouteToProtectedService(t *testing.T) {
 
 // withoutProtectedPaths turns the template into a copy from before the map of protected paths.
 func withoutProtectedPaths(edit func(*v1alpha1.HAProxyTemplateConfig)) func(*v1alpha1.HAProxyTemplateConfig) {
+	const checksMatches = `{{ include "holdfast.refuseProtected" (dict "path" "var(txn.path)" "fixed" "var(txn.path)" "if" "{ var(req.facts) -m found } guarded") }}`
 	const checksTarget = `http-request set-var-fmt(txn.protected) "%[var(txn.site)]|%[var(txn.route),field(2,|)]|%[var(txn.route),field(4,|)]|%[var(txn.target),field(1,\n),regsub(';[^/]*',,g),concat(/),regsub('[/\\x5c]+',/,g),bytes(0,512),lower,hex]" if rewrites guarded_rewrite
 acl protected_target var(txn.protected),map_beg({{ mapPath "sources.map" }}),set-var(txn.protected),field(2,|),set-var(txn.protector) -m found
 acl own_target var(txn.route),field(3,|),strcmp(txn.protector) eq 0
@@ -314,7 +325,7 @@ http-request deny if protected_target !own_target { "var(txn.target),field(4,\n)
 	return func(template *v1alpha1.HAProxyTemplateConfig) {
 		edit(template)
 		delete(template.Spec.Maps, "holdfast.protected-paths.map")
-		template.Spec.TemplateSnippets["holdfast.siblings"] = v1alpha1.Template{Template: "# none"}
+		template.Spec.TemplateSnippets["holdfast.siblings"] = v1alpha1.Template{Template: checksMatches}
 		template.Spec.TemplateSnippets["holdfast.siblingsOfRewrite"] = v1alpha1.Template{Template: checksTarget}
 	}
 }

@@ -153,11 +153,14 @@ func allowedStatuses(t *testing.T, out *render.RenderedOutput, routes []drawnRou
 	mayGetCanary := func(r drawnRoute) bool {
 		return r.isProtected && slices.ContainsFunc(routes, r.isDuplicateOf) && forbids("web", "next")(r)
 	}
+	mayTakePath := func(r drawnRoute) bool { return r.isProtected && r.isDuplicateOf(receiver) && r.service == receiver.service }
 	switch {
 	case receiver.isProtected, slices.ContainsFunc(routes, forbids(service)), slices.ContainsFunc(routes, isClaimed):
 		return []int{http.StatusForbidden}
 	case slices.ContainsFunc(routes, forbids(receiver.service, receiver.canary)), slices.ContainsFunc(routes, mayGetCanary):
 		return []int{http.StatusForbidden, http.StatusOK} // a route refuses a path before it chooses among its Services
+	case slices.ContainsFunc(routes, mayTakePath):
+		return []int{http.StatusForbidden, http.StatusOK} // the duplicate's view claims nothing, because it has another exception
 	}
 	return []int{http.StatusOK}
 }
