@@ -263,6 +263,11 @@ func TestSiblings_HoldOnEveryListener(t *testing.T) {
 	}) {
 		p.check(name, tc)
 	}
+
+	p.serve(site + staff(hostA, forPattern("/users/[^/]+/keys")))
+	if got := p.send(false, plainA+"/users/;a/keys").status; got != http.StatusBadRequest {
+		t.Errorf("an ambiguous spelling of an expression got %d on the other listener, want 400", got)
+	}
 }
 
 func TestSiblings_RemoveForgedIdentity(t *testing.T) {
@@ -352,8 +357,11 @@ func TestSiblings_EarlierTemplateKeepsItsProtectionsUntilItIsUpdated(t *testing.
 		"rewrite of a route":    rewrites(route),
 		"hidden path":           hides("", forPath("/admin"), plainA+"/admin"),
 		"hidden by a wildcard":  hides("*.x.org", forPath("/admin"), plainA+"/admin"),
-		"hidden method":         hides("", "matches: [{path: {value: /admin}, method: DELETE}], ", "DELETE "+plainA+"/admin"),
-		"hidden expression":     hides("", forPattern("/[a-z]+/edit"), plainA+"/ann/edit"),
+		"exact path hides nothing": {
+			pathYAML(route, "site", hostA, "=/") + pathYAML(route, "admin", "", "/admin", "allowlist-source-range: 127.0.0.1"), nil, []string{plainA + "/admin"},
+		},
+		"hidden method":     hides("", "matches: [{path: {value: /admin}, method: DELETE}], ", "DELETE "+plainA+"/admin"),
+		"hidden expression": hides("", forPattern("/[a-z]+/edit"), plainA+"/ann/edit"),
 	} {
 		p.edit = withoutProtectedPaths(current)
 		before := p.check(name+", earlier template", tc)

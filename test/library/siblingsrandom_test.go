@@ -153,7 +153,12 @@ func allowedStatuses(t *testing.T, out *render.RenderedOutput, routes []drawnRou
 	mayGetCanary := func(r drawnRoute) bool {
 		return r.isProtected && slices.ContainsFunc(routes, r.isDuplicateOf) && forbids("web", "next")(r)
 	}
-	mayTakePath := func(r drawnRoute) bool { return r.isProtected && r.isDuplicateOf(receiver) && r.service == receiver.service }
+	mayTakePath := func(r drawnRoute) bool {
+		return r.isProtected && r.isDuplicateOf(receiver) && r.service == receiver.service
+	}
+	forbidsOwnPath := func(r drawnRoute) bool {
+		return r.segments() == receiver.segments() && r.forbids(receiver, scheme, hostA, receiver.path, service)
+	}
 	switch {
 	case receiver.isProtected, slices.ContainsFunc(routes, forbids(service)), slices.ContainsFunc(routes, isClaimed):
 		return []int{http.StatusForbidden}
@@ -161,6 +166,8 @@ func allowedStatuses(t *testing.T, out *render.RenderedOutput, routes []drawnRou
 		return []int{http.StatusForbidden, http.StatusOK} // a route refuses a path before it chooses among its Services
 	case slices.ContainsFunc(routes, mayTakePath):
 		return []int{http.StatusForbidden, http.StatusOK} // the duplicate's view claims nothing, because it has another exception
+	case slices.ContainsFunc(routes, forbidsOwnPath):
+		return []int{http.StatusForbidden, http.StatusOK} // a route that is no exception on one host is none on its others
 	}
 	return []int{http.StatusOK}
 }

@@ -90,6 +90,16 @@ func (r *Route) Service() Object {
 	return r.Action.Backend.Service
 }
 
+// Canaries returns the Services of the route's canary Ingresses.
+func (r *Route) Canaries() (services []Object) {
+	for _, split := range r.Action.Splits {
+		if split.Selector != nil {
+			services = append(services, split.Backend.Service)
+		}
+	}
+	return services
+}
+
 // ServesChallenges reports whether the path is literal and below urlpath.ACME.
 func (r *Route) ServesChallenges() bool {
 	return r.Path.Kind != Expression && urlpath.InACME(r.Path.Value)

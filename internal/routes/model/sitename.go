@@ -54,6 +54,20 @@ func (s SiteName) Covers(name string) bool {
 	return s.Host == name || s.Host == AnyHost || s.Host == WildcardOf(name)
 }
 
+// SharesHostsWith reports whether the routes of another site can get requests for a host that this one covers. Only a table
+// gets those of a more specific hostname.
+func (s SiteName) SharesHostsWith(other SiteName) bool {
+	return s.Covers(other.Host) || s.IsTable() && other.IsTable() && other.Covers(s.Host)
+}
+
+// IsMoreSpecificThan reports whether a table is for fewer hosts than another or, for the same hosts, has a narrower hostname.
+func (s SiteName) IsMoreSpecificThan(other SiteName) bool {
+	if s.Host != other.Host {
+		return Covers(other.Host, s.Host)
+	}
+	return s.Hostname != other.Hostname && Covers(other.Hostname, s.Hostname)
+}
+
 // Compare orders names by their stored form.
 func (s SiteName) Compare(other SiteName) int {
 	if strings.HasPrefix(s.Host, other.Host) || strings.HasPrefix(other.Host, s.Host) {

@@ -55,7 +55,7 @@ func (p *protector) recordServedIdentities() {
 	fleet := model.Fleet{Sites: p.hosts.Sites()}
 	for r := range fleet.Routes {
 		if r.Access.Authentication != nil && r.Action.Kind == model.Forward {
-			for _, service := range append(canariesOf(r), r.Service()) {
+			for _, service := range append(r.Canaries(), r.Service()) {
 				p.addIdentity(r, service, r.Access.Authentication)
 			}
 		}
@@ -69,8 +69,8 @@ func (p *protector) removeForgedHeaders(s *site, r *model.Route) {
 	}
 
 	names := sets.New[string]()
-	for _, each := range p.identities.near(servicesOf(s, r), r.Site) {
-		if each.route.From.Namespace == r.From.Namespace && sharesHosts(r, each.route.Site) {
+	for each := range p.identities.near(s.servicesOf(r), r.Site) {
+		if each.route.From.Namespace == r.From.Namespace && each.route.Site.SharesHostsWith(r.Site) {
 			names.Insert(each.headers...)
 		}
 	}

@@ -112,7 +112,8 @@ func (p *protector) enter(path *protectedPath, r *model.Route, list string) (obs
 	}
 
 	p.siblings.listed.Insert(key)
-	entry.NeedsMatch = entry.Path.Expression != nil || entry.Path.Conditions != nil || entry.IsUnserved || listedHost(path, r) != s.Name.Host
+	isOnlyText := entry.Path.Expression == nil && entry.Path.Conditions == nil && !entry.IsUnserved
+	entry.NeedsMatch = !isOnlyText || len(path.start) > rows.MaxListedBytes || listedHost(path, r) != s.Name.Host
 	if list == "" {
 		s.ProtectedMatches = append(s.ProtectedMatches, entry.ProtectedMatch)
 	} else {
@@ -165,7 +166,8 @@ func (p *protector) reportHidden(s *site, path *protectedPath, r *model.Route) (
 	action := model.Action{Kind: model.Close, Suspended: true, Revision: path.Revision}
 	closed := &model.Route{From: protected.From, Site: s.Name, Path: path.Path, Action: action, Rank: path.rank, Sequence: p.nextSequence()}
 	s = p.siteFor(s.Name)
-	isTaken := s.byKey[closed.Key()] != nil
+	hasOtherCase := r.Path.Kind != model.Expression && !overlap(path.Path.Value+"/", r.Path.Value) && path.Path.Expression == nil
+	isTaken := hasOtherCase || s.byKey[closed.Key()] != nil
 	for other, prefix := *closed, strings.TrimSuffix(path.Path.Value, "/")+"/"; len(prefix) > len(r.Path.Value); prefix = parentOf(prefix) {
 		other.Path = model.Prefix(prefix)
 		isTaken = isTaken || s.byKey[other.Key()] != nil

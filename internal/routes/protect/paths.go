@@ -2,6 +2,7 @@ package protect
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -68,7 +69,7 @@ func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
 	services := []model.Object{draft.Target()}
 	if r := s.byKey[draft.Key()]; r != nil && r.Rank == c.rank && !r.IsClosed() && !c.isPending {
 		entry.checks = c.checksOf(r)
-		services = append(services, canariesOf(r)...)
+		services = append(services, r.Canaries()...)
 	}
 
 	add := func(path model.Path, isReceived bool) {
@@ -92,7 +93,7 @@ func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
 	if path.Snippet == nil && c.isProtected(c.revision) {
 		add(askedPath(draft, path), false)
 	}
-	for _, received := range receivedPaths(draft, path) {
+	for _, received := range draft.ReceivedPaths(path) {
 		add(received, true)
 	}
 
@@ -112,15 +113,6 @@ func isUnservedWithoutStart(draft *parse.Draft, prefix model.Path) bool {
 	return prefix.Value == "/" && (draft.Unmatchable || draft.Err != nil)
 }
 
-func canariesOf(r *model.Route) (services []model.Object) {
-	for _, split := range r.Action.Splits {
-		if split.Selector != nil {
-			services = append(services, split.Backend.Service)
-		}
-	}
-	return services
-}
-
 // askedPath returns the requests that a draft protects. An expression that only spells out a path counts as an exact path.
 func askedPath(draft *parse.Draft, path model.Path) model.Path {
 	switch e := path.Expression; {
@@ -134,24 +126,6 @@ func askedPath(draft *parse.Draft, path model.Path) model.Path {
 	return path
 }
 
-// receivedPaths returns the paths that the Service of a draft receives, without conditions. For an expression, those
-// are its literal starts.
-func receivedPaths(draft *parse.Draft, path model.Path) (paths []model.Path) {
-	switch replaced := draft.Traffic.NewPath; {
-	case replaced != nil && replaced.KeepsRest:
-		return []model.Path{model.Prefix(urlpath.Normalize(replaced.Value + "/"))}
-	case replaced != nil:
-		return []model.Path{{Kind: model.Exact, Value: urlpath.Normalize(replaced.Value)}}
-	case path.Kind != model.Expression:
-		paths = append(paths, model.Path{Kind: path.Kind, Value: path.Value})
-	}
-
-	for _, start := range draft.Targets {
-		paths = append(paths, model.Prefix(urlpath.Escape(start)))
-	}
-	return paths
-}
-
 // byService has some entries by their Service and host.
 type byService[T any] map[model.Object]map[string][]T
 
@@ -162,42 +136,41 @@ func (b byService[T]) add(service model.Object, host string, entry T) {
 	b[service][host] = append(b[service][host], entry)
 }
 
-// near returns the entries of some Services that may have a host in common with a site. sharesHosts decides that.
-func (b byService[T]) near(services []model.Object, site model.SiteName) (entries []T) {
-	for _, service := range services {
-		if b[service] == nil {
-			continue
-		}
+// near yields the entries of some Services that may have a host in common with a site.
+func (b byService[T]) near(services []model.Object, site model.SiteName) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for _, service := range services {
+			hosts := model.Covering(site.Host)
+			if site.IsBroadTable() {
+				hosts = slices.Sorted(maps.Keys(b[service]))
+			}
 
-		hosts := model.Covering(site.Host)
-		if site.IsBroadTable() {
-			hosts = slices.Sorted(maps.Keys(b[service]))
-		}
-		for _, host := range hosts {
-			entries = append(entries, b[service][host]...)
+			for _, host := range hosts {
+				for _, entry := range b[service][host] {
+					if !yield(entry) {
+						return
+					}
+				}
+			}
 		}
 	}
-	return entries
-}
-
-// sharesHosts reports whether a route can get requests for a host that the routes of a protected site cover.
-func sharesHosts(r *model.Route, protected model.SiteName) bool {
-	return protected.Covers(r.Site.Host) || protected.IsTable() && r.Site.IsTable() && r.Site.Covers(protected.Host)
 }
 
 // servicesOf returns the Services among which the requests of a route's match are divided, starting with its own.
-func servicesOf(s *site, r *model.Route) []model.Object {
+func (s *site) servicesOf(r *model.Route) []model.Object {
 	services := []model.Object{r.Service()}
 	for _, split := range r.Action.Splits {
 		services = append(services, split.Backend.Service)
 	}
+	if r.Weight == nil {
+		return services
+	}
 
-	if r.Weight != nil {
-		for _, other := range s.Routes {
-			if r.SharesMatchWith(other) && !slices.Contains(services, other.Service()) {
-				services = append(services, other.Service())
-			}
+	if s.weighted == nil {
+		s.weighted = map[model.Origin][]model.Object{}
+		for _, each := range s.Routes {
+			s.weighted[each.From] = append(s.weighted[each.From], each.Service())
 		}
 	}
-	return services
+	return append(services, s.weighted[r.From]...)
 }

@@ -21,13 +21,14 @@ func (p *protector) refuseSiblings(s *site, r *model.Route) {
 	start, spelledBytes := p.spelledStart(r)
 	checks := p.checksOf(r)
 	out := model.Siblings{SpelledBytes: spelledBytes, Rewritten: r.Traffic.Rewrite != nil || r.Traffic.NewPath != nil}
-	for _, path := range p.siblings.paths.near(servicesOf(s, r), r.Site) {
-		if path.checks == checks || !p.concerns(path, r) {
+	for path := range p.siblings.paths.near(s.servicesOf(r), r.Site) {
+		mayOverlap := path.isReceived == out.Rewritten && overlap(start, path.start)
+		if !mayOverlap && path.Path.Conditions == nil || path.checks == checks || !p.concerns(path, r) {
 			continue
 		}
 
 		// Only a rewrite concerns the routes of other namespaces, which reach the Service through a ReferenceGrant.
-		mayDeliver := path.isReceived == out.Rewritten && overlap(start, path.start) && (out.Rewritten || path.isOf(r.From.Namespace))
+		mayDeliver := mayOverlap && (out.Rewritten || path.isOf(r.From.Namespace) && !path.escapes(r))
 		isSamePath := mayDeliver && p.isOnOtherListener(path, r)
 		if isSamePath {
 			out.SpelledBytes = max(0, len(strings.TrimSuffix(start, "/"))-1)
@@ -89,7 +90,7 @@ func (p *protector) concerns(path *protectedPath, r *model.Route) bool {
 	case r.PassesThrough() && !p.isWeaker(r, path):
 		return false
 	}
-	return sharesHosts(r, path.draft.Site) && !excludeEachOther(r.Path.Conditions, path.Path.Conditions)
+	return path.draft.Site.SharesHostsWith(r.Site)
 }
 
 // isWeaker reports whether a route is open, or has only a rate limit where the path has a source list or authentication.
@@ -101,6 +102,12 @@ func (path *protectedPath) isOf(namespace string) bool {
 	return path.ProtectedBy.Namespace == namespace
 }
 
+// escapes reports whether a route gets none of the path's requests, although their starts overlap.
+func (path *protectedPath) escapes(r *model.Route) bool {
+	isShorterExact := r.Path.Kind == model.Exact && len(r.Path.Start()) < len(path.start)
+	return isShorterExact || r.Path.Conditions.Excludes(path.Path.Conditions)
+}
+
 // isMisreadable reports whether a route gets the requests that fail the path's conditions, although an application may
 // think that they meet them. For example, it can read the header X-Admin from X_Admin, or from a second value.
 func (path *protectedPath) isMisreadable(r *model.Route) bool {
@@ -109,8 +116,8 @@ func (path *protectedPath) isMisreadable(r *model.Route) bool {
 	}
 
 	start := r.Path.Start()
-	isTriedLater := r.Site.Scheme == path.draft.Site.Scheme && !isMoreSpecific(r.Site, path.draft.Site)
-	return isTriedLater && overlap(start, path.start) && (len(start) <= len(path.start) || path.Path.Expression != nil)
+	isNoLonger := len(start) <= len(path.start) || path.Path.Expression != nil
+	return isNoLonger && overlap(start, path.start) && !r.Site.IsMoreSpecificThan(path.draft.Site)
 }
 
 // exceeds reports whether the path is longer than what a route spells out. Within one site, an expression is tried in its
@@ -133,22 +140,5 @@ func (p *protector) isOnOtherListener(path *protectedPath, r *model.Route) bool 
 	protected := path.draft
 	isAttached := p.siblings.schemes.Has(originScheme{protected.From, r.Site.Scheme})
 	areRoutes := r.Site.IsTable() && protected.Site.IsTable()
-	return areRoutes && !isAttached && r.Path.Start() == protected.Path.Start() && !isMoreSpecific(r.Site, protected.Site) && p.isWeaker(r, path)
-}
-
-func isMoreSpecific(a, b model.SiteName) bool {
-	if a.Host != b.Host {
-		return model.Covers(b.Host, a.Host)
-	}
-	return a.Hostname != b.Hostname && model.Covers(b.Hostname, a.Hostname)
-}
-
-// excludeEachOther reports whether no request meets both conditions. Either may be nil.
-func excludeEachOther(a, b *model.Conditions) bool {
-	if a == nil || b == nil {
-		return false
-	}
-
-	differ := func(x, y string) bool { return x != "" && y != "" && !strings.EqualFold(x, y) }
-	return differ(a.Method, b.Method) || differ(a.RPC, b.RPC)
+	return areRoutes && !isAttached && r.Path.Start() == protected.Path.Start() && !r.Site.IsMoreSpecificThan(protected.Site) && p.isWeaker(r, path)
 }

@@ -36,8 +36,8 @@ const (
 
 const (
 	listIDBytes = 16
-	// maxListedBytes is less than the 512 bytes of a path that the Ingress library looks up. A shorter key only refuses more.
-	maxListedBytes = 500
+	// MaxListedBytes is less than the 512 bytes of a path that the Ingress library looks up. A longer path needs a match.
+	MaxListedBytes = 500
 	exactMark      = "."
 	matchMark      = "match"
 )
@@ -72,8 +72,8 @@ func (r listRow) String() string {
 
 func listKey(list string, path model.Path) string {
 	start := path.Start()
-	key := fmt.Sprintf("%s%X", list, start[:min(len(start), maxListedBytes)])
-	if path.Kind == model.Exact && len(start) <= maxListedBytes {
+	key := fmt.Sprintf("%s%X", list, start[:min(len(start), MaxListedBytes)])
+	if path.Kind == model.Exact && len(start) <= MaxListedBytes {
 		key += exactMark
 	}
 	return key
@@ -137,7 +137,7 @@ func (w *writer) addRewriteTargets(sites []*model.Site) {
 	for _, site := range sites {
 		for _, p := range site.ProtectedPaths {
 			start := p.Path.Start()
-			key := fmt.Sprintf("%s|%s|%s|%X", site.Name, p.Service.Namespace, p.Service.Name, start[:min(len(start), maxListedBytes)])
+			key := fmt.Sprintf("%s|%s|%s|%X", site.Name, p.Service.Namespace, p.Service.Name, start[:min(len(start), MaxListedBytes)])
 			if p.Rewritten && !p.NeedsMatch && !site.Name.IsTable() && !w.written[key] {
 				w.written[key] = true
 				w.add("sources", key, fmt.Sprintf("%d|%s", len(start), p.ProtectedBy.Name))

@@ -125,7 +125,7 @@ func (r *CheckReader) Refusals(host, path, value string) (refusals []Choice) {
 
 // longestRow looks a decoded path up as the Ingress library does.
 func (r *CheckReader) longestRow(list, path string) listRow {
-	path = urlpath.Lower(strings.TrimRight(path[:min(len(path), maxListedBytes+2)], "/"))
+	path = urlpath.Lower(strings.TrimRight(path[:min(len(path), MaxListedBytes+2)], "/"))
 	key := fmt.Sprintf("%s%X%s", list, path+"/", exactMark)
 	r.Steps += 1 + len(key)/itemsPerStep
 	for ; len(key) > len(list); key = key[:len(key)-1] {
