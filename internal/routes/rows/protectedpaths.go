@@ -164,10 +164,14 @@ func explainMatch(key string, site model.SiteName, p *model.ProtectedPath) plan.
 		row.length++
 	}
 
-	return plan.MapEntry{
+	entry := plan.MapEntry{
 		Key:   key + conditionsComment + encodeConditions(p.Path.Conditions) + encodePatterns(p.Path.Conditions) + ")",
 		Value: strings.Join([]string{"deny", row.String(), p.Service.Namespace + "/" + p.Service.Name, site.String(), pattern}, "|"),
 	}
+	if len(entry.Key)+len(entry.Value) > model.MaxRowBytes {
+		return plan.MapEntry{Key: key, Value: "deny"} // the row must fit into one command, so readers assume no refusal
+	}
+	return entry
 }
 
 // conditionsComment starts the comment at the end of such a key. The conditions have no parentheses, which are escaped.
