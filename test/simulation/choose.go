@@ -33,7 +33,7 @@ func (s *schedule) choose() Decision {
 // is informer traffic.
 func (s *schedule) releasable() (items, feeds []*item) {
 	for _, i := range s.network.snapshot() {
-		if p := s.process(i.process); p != nil && p.paused || s.profile.holdsBack(i, s.step) {
+		if p := s.process(i.process); p != nil && p.paused || s.profile.holdsBack(i, s.step()) {
 			continue
 		}
 		items = append(items, i)

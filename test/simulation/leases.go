@@ -253,7 +253,7 @@ func (c *writeChecker) onReply(request *item, body []byte) {
 		return
 	}
 	if lease := decode[coordinationv1.Lease](body); lease.Name == electionName {
-		c.lastRead[request.process] = electionRead{convert.ElectionLease(lease), c.w.step}
+		c.lastRead[request.process] = electionRead{convert.ElectionLease(lease), c.w.step()}
 	}
 }
 
@@ -282,7 +282,7 @@ func (c *writeChecker) onSend(i *item) {
 func (c *writeChecker) uncheckedReason(process string) string {
 	read, ok := c.lastRead[process]
 	switch p := c.w.process(process); {
-	case !ok || read.step != c.w.step:
+	case !ok || read.step != c.w.step():
 		return "it did not read the leader-election Lease in this step"
 	case p != nil && !p.owns(read.lease.Holder):
 		return fmt.Sprintf("the Lease is held by %q in epoch %d", read.lease.Holder, read.lease.Epoch)

@@ -136,7 +136,7 @@ func (s *schedule) repairDuringRecovery() {
 }
 
 func (s *schedule) startOutage() {
-	if pods := s.proxies(); len(pods) > 1 && s.step%4 < 2 {
+	if pods := s.proxies(); len(pods) > 1 && s.step()%4 < 2 {
 		s.removePod(pods[0].name)
 	}
 	s.replaceControllers()
@@ -148,7 +148,7 @@ func (s *schedule) startOutage() {
 // In the default mode, a broken template blocks rendering only if the stored inputs are
 // lost too. testRestart and testBrokenTemplate cover the case in which they are not.
 func (s *schedule) replaceControllers() (added *agent) {
-	s.setInputs(inputs{version: s.inputs.version, state: []string{inputsBroken, inputsRefused}[s.step%2]})
+	s.setInputs(inputs{version: s.inputs.version, state: []string{inputsBroken, inputsRefused}[s.step()%2]})
 	s.restartControllers(func() {
 		if !s.strict {
 			s.loseStoredInputs()

@@ -115,7 +115,7 @@ func (p *pointerChecker) changedChild(c fakeapi.Change, key childKey) {
 	if c.Type == "DELETED" {
 		delete(p.children, key)
 		if c.Client == fakeapi.Admin {
-			p.lost[key] = p.w.step
+			p.lost[key] = p.w.step()
 		}
 	} else {
 		p.children[key] = storedChild(key.kind, c.JSON)
@@ -176,7 +176,7 @@ func (p *pointerChecker) isIntact(pointer checkpoint.Pointer) bool {
 func (p *pointerChecker) onSend(i *item) {
 	// Only the publisher's lists count. A rehearsal also lists files, but promotes nothing.
 	if asked, _, _ := strings.Cut(i.key, " #"); strings.Contains(asked, " publish list ") {
-		p.listed[asked] = p.w.step
+		p.listed[asked] = p.w.step()
 	}
 }
 

@@ -206,10 +206,10 @@ func (s *schedule) next() (Decision, bool) {
 
 // perform records a decision and executes it.
 func (s *schedule) perform(d Decision) error {
-	s.step++
-	s.network.setStep(s.step)
+	s.steps.Add(1)
+	s.network.setStep(s.step())
 	s.trace.Decisions = append(s.trace.Decisions, d)
-	s.note("%3d %s", s.step, d)
+	s.note("%3d %s", s.step(), d)
 	switch d.Do {
 	case "release":
 		i, ok := s.network.release(d.What, d.Fate)
@@ -300,12 +300,12 @@ func (s *schedule) deliver(limit time.Duration, done func(quiet bool) bool) bool
 				continue
 			}
 			s.server.CollectGarbage()
-			s.step++
+			s.steps.Add(1)
 			s.sleep(time.Second)
 			continue
 		}
 		slices.SortFunc(items, func(a, b *item) int { return strings.Compare(a.key, b.key) })
-		s.step++
+		s.steps.Add(1)
 		if s.verbose {
 			s.note("    deliver %s", items[0].key)
 		}

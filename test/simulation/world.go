@@ -94,8 +94,8 @@ type world struct {
 	hangingChecks int
 	repaired      time.Time // When the inputs were last repaired.
 	profile       profile
-	// step counts decisions and deliveries.
-	step       int
+	// steps counts decisions and deliveries.
+	steps      atomic.Int64
 	violations []string
 	checkers   []checker
 	leases     *leaseHistory
@@ -181,6 +181,9 @@ func (w *world) currentViolations() []string {
 	defer w.mu.Unlock()
 	return slices.Clone(w.violations)
 }
+
+// step returns the number of the current step. The checkers also read it from the processes' goroutines.
+func (w *world) step() int { return int(w.steps.Load()) }
 
 // onChange passes a committed change to the checkers. It runs under the store's lock.
 func (w *world) onChange(c fakeapi.Change) {
