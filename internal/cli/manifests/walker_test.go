@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // readAll returns the decoded objects of a text.
@@ -95,6 +97,10 @@ func TestWalker_RejectsInvalidYAML(t *testing.T) {
 }
 
 func TestReader_RefusesMillionsOfValuesBeforeDecodingThem(t *testing.T) {
+	if effort.HasRaceDetector {
+		t.Skip("the race detector empties each sync.Pool, so allocations say nothing")
+	}
+
 	const count = 8_000_000
 	for name, text := range map[string]string{
 		"YAML list":    "kind: A\na: [" + strings.Repeat("1,", count) + "1]",

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // publishVersions returns a new server on which each version was published in order, as ordinary
@@ -341,4 +342,4 @@ func TestCheckpoint_KeepsFirstReceipt(t *testing.T) {
 
 // sampleOnly reports whether tests run only a sample of similar cases. The race detector is ten times
 // slower, and any one of the cases would expose the same races.
-func sampleOnly() bool { return raceEnabled || testing.Short() }
+func sampleOnly() bool { return effort.HasRaceDetector || testing.Short() }

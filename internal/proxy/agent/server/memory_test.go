@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // largeOutput returns an output with count backends whose frontend serves body.
@@ -49,7 +50,7 @@ func TestAgent_StaysWithinMemoryBudget(t *testing.T) {
 	resident := memoryOf(t, d.command.Process.Pid, "VmRSS:")
 	worst := memoryOf(t, d.command.Process.Pid, "VmHWM:")
 	t.Logf("resident memory %.1f MiB, peak %.1f MiB, including test code", float64(resident)/(1<<20), float64(worst)/(1<<20))
-	if worst > maxResidentBytes && !raceEnabled {
+	if worst > maxResidentBytes && !effort.HasRaceDetector {
 		t.Errorf("peak resident memory = %d bytes, want at most %d", worst, maxResidentBytes)
 	}
 }
