@@ -19,10 +19,11 @@ mutants: ## Check that the simulation fails without each safety check. [MUTANTS=
 
 FOR ?= 90s
 
+# Each test runs for FOR, so all of them must start at once.
 .PHONY: tenants
 tenants: haproxy ## Check with HAProxy that hostile tenants cannot affect another tenant. FOR=1h SEED=1
 	@echo "tenants: generating hostile tenants for $(FOR) from seed $(SEED)"
-	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -parallel 3 -v ./test/integration/tenants -for $(FOR) -seed $(SEED)
+	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -parallel 16 -v ./test/integration/tenants -for $(FOR) -seed $(SEED)
 
 .PHONY: overload
 overload: deps haproxy ## Overload a proxy on loopback and print one row for each case. It needs 4 GB of memory. [RUN=regexp]
