@@ -106,7 +106,7 @@ func run(dir string, command []string) (exitCode int, err error) {
 func prepare(binary, ringDir, pipePath string) (pipe int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), versionTimeout)
 	defer cancel()
-	version, err := exec.CommandContext(ctx, binary, "-v").Output()
+	version, err := exec.CommandContext(ctx, binary, "-v").Output() //nolint:gosec // The pod's spec names the command.
 	if err != nil {
 		return 0, fmt.Errorf("reading HAProxy's version: %w", err)
 	}
@@ -135,7 +135,7 @@ func start(binary string, command []string, variable string) (pid int, err error
 	signals := make(chan os.Signal, len(forwardedSignals))
 	signal.Notify(signals, forwardedSignals...)
 
-	process, err := os.StartProcess(binary, command, &os.ProcAttr{
+	process, err := os.StartProcess(binary, command, &os.ProcAttr{ //nolint:gosec // The pod's spec names the command.
 		Env: slices.Concat(os.Environ(), []string{variable}), Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Sys: endWithParent(),
 	})
 	if err != nil {
