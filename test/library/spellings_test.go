@@ -310,16 +310,17 @@ func TestGateway_ProtectedMatchesChangeWithoutReload(t *testing.T) {
 
 	p.deploy(base + staff(forPattern("/[0-9]+/view")))
 	for _, step := range []struct {
-		objects string
-		status  int
+		objects             string
+		status, otherStatus int
 	}{
-		{staff(forPattern("/[a-z]+/edit")), 403},
-		{staff(forPattern("/[a-z]+/view")), 200},
-		{crowd + staff(forPattern("/[a-z]+/edit", "queryParams: [{name: a, value: b}]")), 403},
-		{"", 200},
+		{staff(forPattern("/[a-z]+/edit")), 403, 200},
+		{staff(forPattern("/[a-z]+/view")), 200, 200},
+		// Beyond that limit, the route that could bypass the protection is closed.
+		{crowd + staff(forPattern("/[a-z]+/edit", "queryParams: [{name: a, value: b}]")), 403, 403},
+		{"", 200, 200},
 	} {
 		p.deployWithoutReload(base + step.objects)
-		p.expectStatuses(map[string]int{"/api/ann/edit?a=b": step.status, "/api/ann": 200})
+		p.expectStatuses(map[string]int{"/api/ann/edit?a=b": step.status, "/api/ann": step.otherStatus})
 		if err := p.Verify(); err != nil {
 			t.Error(err)
 		}

@@ -72,7 +72,8 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 		"other-backend":    {[2]string{prefix("affinity: cookie"), prefix("backend-protocol: GRPC", "proxy-read-timeout: '99'")}, "200"},
 		// The host leaves its wildcard, and keeps its route.
 		"wildcard-changes":    {[2]string{wildcard(prefix()), wildcard(prefix(refuses)) + prefix()}, "200"},
-		"wildcard-gains":      {[2]string{wildcard(root), wildcard(root+exact(refuses)) + root}, "200"},
+		"wildcard-gains":      {[2]string{wildcard(root), wildcard(root+exact(refuses)) + root + exact()}, "200"},
+		"wildcard-protects":   {[2]string{wildcard(root), wildcard(root+exact(refuses)) + root}, "200 403"},
 		"wildcard-loses":      {[2]string{wildcard(root + prefix(refuses)), wildcard(root) + root + prefix(refuses)}, "403"},
 		"wildcard-expression": {[2]string{wildcard(expression(refuses)), wildcard(expression()) + expression(refuses)}, "403"},
 	}
