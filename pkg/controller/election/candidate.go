@@ -10,6 +10,7 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/leaderelection"
@@ -20,6 +21,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/logging"
 )
+
+// maxRenewalAttempts limits how often one renewal is sent while it conflicts with edits of the Lease's metadata.
+const maxRenewalAttempts = 3
 
 // candidate is the resource lock for one run of the client-go elector, from the start of leader
 // election to the end of the term, if one is won. It adds two things to client-go's LeaseLock:
@@ -183,9 +187,22 @@ func (c *candidate) Update(ctx context.Context, next resourcelock.LeaderElection
 	if c.lease == nil {
 		return errors.New("lease has not been read or created yet")
 	}
-	changed := c.lease.DeepCopy()
-	changed.Spec = resourcelock.LeaderElectionRecordToLeaseSpec(&next)
-	return c.write(func() (*coordinationv1.Lease, error) { return c.leases.Update(ctx, changed, metav1.UpdateOptions{}) })
+
+	for attempt := 1; ; attempt++ {
+		observed := c.lease
+		changed := observed.DeepCopy()
+		changed.Spec = resourcelock.LeaderElectionRecordToLeaseSpec(&next)
+		err := c.write(func() (*coordinationv1.Lease, error) { return c.leases.Update(ctx, changed, metav1.UpdateOptions{}) })
+		if !apierrors.IsConflict(err) || c.term == nil || attempt == maxRenewalAttempts {
+			return err
+		}
+
+		// Another client may only have edited the metadata, for example by adding a label. The elector would wait for a
+		// retry period, and a few such conflicts in a row would end the term.
+		if c.get(ctx) != nil || c.lease.UID != observed.UID || !equality.Semantic.DeepEqual(c.lease.Spec, observed.Spec) {
+			return err
+		}
+	}
 }
 
 // mutateLease reads the Lease, calls mutate, and writes the result with the resourceVersion that

@@ -201,6 +201,34 @@ func TestElection_SurvivesForeignLeaseUpdates(t *testing.T) {
 	})
 }
 
+// The other client's write lands between the read and the write of a renewal.
+func TestElection_SurvivesForeignUpdateDuringRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newLeaseStore()
+		p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
+		p.waitForTerm(t, 1, 5*time.Second)
+
+		addLabel := func() {
+			store.edit(electionLeaseName, func(lease *coordinationv1.Lease) { lease.Labels = map[string]string{"tracked": "yes"} })
+		}
+		var lastEdit time.Time
+		addLabel()
+		store.setHooks(nil, func(c call) error {
+			if c.Verb == "get" && c.Name == electionLeaseName && time.Since(lastEdit) >= time.Second {
+				lastEdit = time.Now()
+				addLabel()
+			}
+			return nil
+		})
+		time.Sleep(time.Minute)
+
+		if age := time.Since(store.read(electionLeaseName).Spec.RenewTime.Time); age > 5*time.Second || p.termCount() != 1 {
+			t.Errorf("the Lease was renewed %s ago, after %d terms; want a recent renewal by the first term", age, p.termCount())
+		}
+		p.shutDown(t)
+	})
+}
+
 func TestTerm_EndsWhenElectionLeaseChanges(t *testing.T) {
 	changes := map[string]func(*leaseStore){
 		"the epoch was removed": func(s *leaseStore) {
