@@ -223,7 +223,8 @@ func (a *admission) addEachSet(changes []setChange, sizes map[string]servedSize,
 
 		var err error
 		if a.hasTooManyPaths(set.Namespace, sizes) {
-			// The ledger may lack the served routes, if the stored inputs are lost. They would then be refused instead of the set.
+			// Check this without the ledger, which does not know the served routes after the stored inputs are lost. It would
+			// admit the set, and then refuse those routes.
 			err = fmt.Errorf("the routes of namespace %s would exceed its limit; delete unused routes or listeners", set.Namespace)
 		} else {
 			err = a.ledger.AdmitSet(change.set, routes, a.roomFor)

@@ -376,3 +376,27 @@ func TestSiblings_EarlierTemplateKeepsItsProtectionsUntilItIsUpdated(t *testing.
 		}
 	}
 }
+
+// A host is served either by Ingresses or by routes, but the protections of the other kind still hold.
+func TestSiblings_RefusePathsThatTheOtherKindProtects(t *testing.T) {
+	t.Parallel()
+	p := startSiblingPod(t)
+	newer := strings.NewReplacer("-01-02T", "-01-03T").Replace
+	for served, other := range map[string]string{model.KindIngress: model.KindHTTPRoute, model.KindHTTPRoute: model.KindIngress} {
+		site := pathYAML(served, "site", hostA, "/") + pathYAML(served, "help", hostA, "/admin/help") + pathYAML(served, "b", hostB, "/")
+		admin := newer(pathYAML(other, "admin", hostA, "/admin", officeOnly) + pathYAML(other, "metrics", hostA, "=/metrics", officeOnly))
+		all := []string{plainA + "/", plainA + "/admin/users", plainA + "/metrics"}
+		for name, tc := range map[string]siblingCase{
+			"protected paths": {
+				site + admin,
+				[]string{plainA + "/admin", plainA + "/ADMIN/users", secureA + "/admin/users", plainA + "/metrics/"},
+				[]string{plainA + "/", plainA + "/admin/help", plainA + "/administration", plainA + "/metrics/today", plainB + "/admin"},
+			},
+			"a prepared move of the whole site": {site + newer(pathYAML(other, "next", hostA, "/", officeOnly)), nil, all},
+			"another Service":                   {site + toNext(admin), nil, all},
+			"another namespace":                 {site + strings.ReplaceAll(admin, "namespace: shop", "namespace: evil"), nil, all},
+		} {
+			p.check(served+", "+name, tc)
+		}
+	}
+}

@@ -106,7 +106,8 @@ func (c *Comparison) WithdrawnRoutes() (lines []string) {
 		from, exists := fromOutcomes[r.Object]
 		isUnchanged := exists && from.Digest == toOutcomes[r.Object].Digest
 
-		// The paths of an Ingress can be spelled differently because of its namespace's other Ingresses.
+		// Other Ingresses can change the name of an Ingress's route, for example by using expressions on its host. A missing
+		// name therefore proves a loss only for the Gateway API, or if the host was taken.
 		dependsOnOthers := isOfGateway(r.Object) || hasProblem(from, model.ReasonHostTaken)
 		if isUnchanged && dependsOnOthers && c.from.routes[key] == nil && !r.IsClosed() {
 			lines = append(lines, fmt.Sprintf("%s has lost %s", r.Object, r.Name))

@@ -83,7 +83,8 @@ func TestRing_StopsAtTheLimitAndAtAnIncompleteMessage(t *testing.T) {
 }
 
 func TestRing_ReportsOverwrittenMessagesAndContinues(t *testing.T) {
-	// Eight bytes divide the area, so those messages are at the same offsets in each round.
+	// The short messages take eight bytes, and the ring's size is a multiple of that. They are therefore at the same offsets
+	// in each round, so a reader could mistake a new one for the one that it expects.
 	for _, format := range []string{"%06d", "%0101d"} {
 		w, r := newWriter(t)
 		for round := range 3 {

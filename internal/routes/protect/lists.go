@@ -16,7 +16,7 @@ import (
 const maxServiceConditions = 256
 
 // maxUncountedBytes bounds the rows for one namespace's protected paths that package admit does not count: those of
-// pending revisions, the copies for other Services, and the closed routes of reportHidden.
+// pending revisions and ignored rules, the copies for other Services, and the closed routes of reportHidden.
 const maxUncountedBytes = 32 << 10
 
 // siblings has the protected paths that other routes may have to refuse.
@@ -105,8 +105,13 @@ func (p *protector) enter(path *protectedPath, r *model.Route, list string) (obs
 		return ""
 	}
 
-	s := p.siteFor(path.draft.Site)
-	isCounted := !path.isPending && entry.Service == path.Service
+	name := path.draft.Site
+	if path.isIgnored {
+		name = r.Site
+	}
+
+	s := p.siteFor(name)
+	isCounted := !path.isPending && !path.isIgnored && entry.Service == path.Service
 	if !isCounted && !p.reserveUncounted(s, path) {
 		return "too many protected paths are held, or lead to a Service that shares these requests; correct or combine them"
 	}

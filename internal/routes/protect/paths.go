@@ -22,6 +22,8 @@ type protectedPath struct {
 	// checks is a result of checksOf, or refusesAll.
 	checks                string
 	isReceived, isPending bool
+	// isIgnored is true if the draft does not get its host.
+	isIgnored bool
 	// selectsClients is true for a source list or authentication, and onlyLimitsRate if there is nothing but a rate limit.
 	selectsClients, onlyLimitsRate bool
 }
@@ -54,7 +56,30 @@ func (p *protector) checksOf(r *model.Route) string {
 	return checks
 }
 
+// recordIgnored records the protected paths of a rule that does not get its host. For example, an HTTPRoute protects /admin
+// while an Ingress of the same namespace still serves /. That Ingress must refuse /admin.
+func (c closer) recordIgnored(rule parse.Rule) {
+	if !c.protectsAllPaths || rule.Site.IsZero() {
+		return
+	}
+
+	for at := range rule.Drafts {
+		if draft := &rule.Drafts[at]; draft.Listed {
+			c.recordPath(nil, draft, unservedPath(draft))
+		}
+	}
+}
+
+// unservedPath returns the path that stands for a draft without a route. For an expression, that is its literal prefix.
+func unservedPath(draft *parse.Draft) model.Path {
+	if draft.Path.Expression != nil || draft.Err != nil {
+		return model.Prefix(draft.Path.Value)
+	}
+	return model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value, Conditions: draft.Path.Conditions}
+}
+
 // recordPath remembers a protected draft for refuseSiblings. path is its own or, if that cannot be served, a prefix of it.
+// s is nil if the draft does not get its host.
 func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
 	if c.pendingBudget.isDryRun || draft.To == nil || draft.IsChallenge() || c.isPending && c.siblings.served.Has(matchOf(draft)) {
 		return
@@ -67,7 +92,9 @@ func (c closer) recordPath(s *site, draft *parse.Draft, path model.Path) {
 	hasOnlyLimits := c.revision.Protections == parse.Protections{Limits: c.revision.Limits}
 	entry.onlyLimitsRate = hasOnlyLimits && !c.revision.Closed && !c.revision.Inherited.Kinds.Has(^parse.RateLimits)
 	services := []model.Object{draft.Target()}
-	if r := s.byKey[draft.Key()]; r != nil && r.Rank == c.rank && !r.IsClosed() && !c.isPending {
+	if s == nil {
+		entry.isIgnored = true
+	} else if r := s.byKey[draft.Key()]; r != nil && r.Rank == c.rank && !r.IsClosed() && !c.isPending {
 		entry.checks = c.checksOf(r)
 		services = append(services, r.Canaries()...)
 	}

@@ -83,6 +83,9 @@ func (p *protector) spelledStart(r *model.Route) (start string, bytes int) {
 // concerns reports whether a route with other checks could get requests that the path's route would refuse.
 func (p *protector) concerns(path *protectedPath, r *model.Route) bool {
 	switch {
+	case path.isIgnored:
+		// The routes that already select their clients keep working while their replacements wait for the host.
+		return path.isOf(r.From.Namespace) && path.draft.Site.Host == r.Site.Host && p.isWeaker(r, path)
 	case path.isPending && path.ProtectedBy == r.From.Object:
 		return false // an edit restricts its own routes only once it is deployed or held
 	case path.onlyLimitsRate && !path.isReceived && r.Site != path.draft.Site && hasMember(r) && p.selectsClients(r):

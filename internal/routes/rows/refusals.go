@@ -70,8 +70,8 @@ const refusalFlag = "refusal"
 func (r Route) IsRefusal() bool { return r.hasFlag(refusalFlag) }
 
 // Refusals returns the requests for a host and a path that a route certainly refuses, because a sibling protects them.
-// Each is a closed route of that sibling, with its conditions. The outputs of release 0.2.0 and earlier have none.
-// The rewrites of Ingresses are not evaluated.
+// Each result has the form of a closed route, and has the sibling's name and conditions. The outputs of release
+// 0.2.0 and earlier have none. The rewrites of Ingresses are not evaluated.
 func (r *CheckReader) Refusals(host, path, value string) (refusals []Choice) {
 	siblings := readSiblings(value)
 	if siblings == nil {
