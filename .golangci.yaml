@@ -79,11 +79,8 @@ linters:
           list-mode: lax
           files:
           - "**/internal/cli/commands/preview/*.go"
-          - "**/internal/cli/manifests/standin/*.go"
           - "!**/internal/cli/commands/preview/{cluster,files,print,settings}.go"
           - "!$test"
-          allow:
-          - github.com/holdfast-project/holdfast/internal/cli/manifests/standin
           deny:
           - {pkg: k8s.io/client-go, desc: the prediction must not perform I/O}
           - {pkg: k8s.io/klog, desc: the prediction must not perform I/O}

@@ -15,8 +15,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/cli/commands/preview"
-	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/standin"
 )
 
 // nginxIngress returns an Ingress for "namespace/name" that routes "host/path" to the Service web.

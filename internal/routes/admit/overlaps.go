@@ -53,6 +53,10 @@ func (h *Hosts) indexWildcards(members []*Member, owners map[string]model.Owner)
 		}
 	}
 
+	if h.served.Stay {
+		owned = slices.AppendSeq(owned, maps.Keys(h.served.IsCatchAll))
+	}
+
 	if len(w.ownedBelow)+len(owned) == 0 {
 		return w // avoids building the wildcards of all hosts
 	}
@@ -227,9 +231,9 @@ func (w wildcardIndex) reportExceptions(problems model.Problems) {
 		)
 		switch host := w.lostHost(c.bid()); {
 		case isCatchAll:
-			problems.Add(model.NewProblem(c.From, model.ReasonHostTaken, open, wildcard, describe(host, w.owners[host])).AsDifference())
+			problems.Add(model.NewProblem(c.From, model.ReasonHostTaken, open, wildcard, describe(host, w.owners[host])).AsDifference().AsDependent())
 		case host != "":
-			problems.Add(model.NewProblem(c.From, model.ReasonHostTaken, lost, wildcard, describe(host, w.owners[host])).AsDifference())
+			problems.Add(model.NewProblem(c.From, model.ReasonHostTaken, lost, wildcard, describe(host, w.owners[host])).AsDifference().AsDependent())
 		}
 	}
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -55,6 +56,23 @@ type Problem struct {
 	IsTypo bool `json:"-"`
 	// Annotation is the key, if ReasonAnnotationNotApplied is about one annotation that was not waived.
 	Annotation string `json:"-"`
+	// DependsOnOthers marks a problem that another Ingress or route can cause or end. For example, a canary works as soon as
+	// its main Ingress exists. A check of one object ignores such a problem.
+	DependsOnOthers bool `json:"-"`
+}
+
+// dependentError marks an error that gives its Problem the field DependsOnOthers.
+type dependentError struct{ error }
+
+func (e dependentError) Unwrap() error { return e.error }
+
+// DependentError returns an error with the same text. A Problem that has it as an argument gets DependsOnOthers.
+func DependentError(err error) error { return dependentError{err} }
+
+func isDependentError(arg any) bool {
+	err, _ := arg.(error)
+	_, isDependent := errors.AsType[dependentError](err)
+	return isDependent
 }
 
 // Redacted has the texts of a Problem as its tenant sees them. Each is empty unless the full text names another namespace.
@@ -72,6 +90,7 @@ func NewProblem(from Origin, reason Reason, format string, args ...any) Problem 
 		Message: message,
 		Fix:     cmp.Or(fix, generalFixes[reason]),
 	}
+	p.DependsOnOthers = slices.ContainsFunc(args, isDependentError)
 	p.Redacted.Message, p.Redacted.Fix = cutFix(redact(from.Namespace, format, args))
 	if p.Redacted.Fix == fix {
 		p.Redacted.Fix = "" // the caller may still replace the fix
@@ -94,6 +113,12 @@ func NewProblem(from Origin, reason Reason, format string, args ...any) Problem 
 // AsDifference returns a copy with the effect Differs, for a problem that closes no route.
 func (p Problem) AsDifference() Problem {
 	p.Effect = Differs
+	return p
+}
+
+// AsDependent returns a copy with DependsOnOthers.
+func (p Problem) AsDependent() Problem {
+	p.DependsOnOthers = true
 	return p
 }
 

@@ -98,6 +98,9 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 
 	if f.hasFixedHost() {
 		target, err := f.byName(f.url)
+		if err != nil && f.mayLeadToRoute() {
+			err = model.DependentError(err)
+		}
 		return map[string]policy.Target{policy.AllHosts: target}, err
 	}
 	return f.targetsByHost()
@@ -125,7 +128,7 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 	var failures []error
 	for _, site := range slices.SortedFunc(maps.Keys(sites), model.SiteName.Compare) {
 		if target, err := f.byRoute(site); err != nil {
-			failures = append(failures, model.Errorf("host %s: %w", site, err))
+			failures = append(failures, model.Errorf("host %s: %w", site, model.DependentError(err)))
 		} else {
 			targets[site.Host] = target
 		}
@@ -167,6 +170,43 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 		return f.byName(trusted)
 	}
 	return policy.Target{}, errAuthURLForbidden
+}
+
+// mayLeadToRoute reports whether another Ingress or route could make a URL with a fixed host usable. It affects no route,
+// but only whether a check of this object alone reports the URL.
+//
+// A host that no namespace has yet is either an external server, or that of an Ingress which a chart has yet to apply. It
+// counts as the latter if it is in the domain of one of the object's hosts. For shop.example.org, that is true of
+// sso.example.org, but not of login.example.net.
+func (f *targetFinder) mayLeadToRoute() bool {
+	host := f.url.Host
+	owner := f.Hosts.OwnerOf(host)
+	if f.namesOtherPort() {
+		return false
+	}
+	if owner.Namespace == f.member.Namespace || owner == model.AnyRoutes || f.Options.IsShared(host) {
+		return true
+	}
+
+	isOfOwner := func(trusted *parse.AuthURL) bool {
+		service, isService := trusted.Service("", f.Options)
+		return isService && service.Namespace == owner.Namespace
+	}
+	if slices.ContainsFunc(f.Options.TrustedForms(f.url), isOfOwner) {
+		return true
+	}
+
+	isNearby := func(rule parse.Rule) bool { return haveSameDomain(rule.Site.Host, host) }
+	return f.Hosts.IsUnclaimed(host) && slices.ContainsFunc(f.member.Rules, isNearby)
+}
+
+// haveSameDomain reports whether two hosts end in the same two labels, or differ only in their first.
+func haveSameDomain(a, b string) bool {
+	lastLabels := func(host string) []string {
+		labels := strings.Split(host, ".")
+		return labels[max(0, len(labels)-2):]
+	}
+	return slices.Equal(lastLabels(a), lastLabels(b)) || model.WildcardOf(a) == model.WildcardOf(b)
 }
 
 // hasFixedHost reports whether the URL names its host, instead of using $host.

@@ -104,8 +104,9 @@ func (r *resolver) attachCanary(d, newest *parse.Declaration, routes map[pathNam
 		}
 
 		if d.Selector != nil && len(path.Main) == 0 {
-			r.problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
+			p := model.NewProblem(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
 				c.Site, model.Quote(c.Path.Declared))
+			r.problems.Add(p.AsDependent())
 		}
 
 		paths = append(paths, path)

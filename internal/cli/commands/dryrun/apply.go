@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
+	"github.com/holdfast-project/holdfast/internal/routes/standin"
 )
 
 // applyFiles returns the objects after applying the new manifests (r.Files), and deleting the objects that only the

@@ -37,16 +37,24 @@ func Service(uses []routes.Dependency) *corev1.Service {
 // standInKey needs no randomness, because it is never served.
 var standInKey = sync.OnceValue(func() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)) })
 
-// Secret returns a password file, or a certificate for the hosts that use it, which is also a CA.
-// There must be at least one use.
+// Secret returns a Secret that suits all of its uses, of which there must be at least one. It has a password file, or a
+// certificate for the hosts that use it, which is also a CA, or both.
 func Secret(uses []routes.Dependency, now time.Time) (*corev1.Secret, error) {
 	meta := metav1.ObjectMeta{Namespace: uses[0].Namespace, Name: uses[0].Name}
+	secret := &corev1.Secret{ObjectMeta: meta, Data: map[string][]byte{}}
 	const hash = "$apr1$stand.in$AAAAAAAAAAAAAAAAAAAAA."
-	switch uses[0].PasswordFormat {
-	case "auth-file":
-		return &corev1.Secret{ObjectMeta: meta, Data: map[string][]byte{"auth": []byte("user:" + hash)}}, nil
-	case "auth-map":
-		return &corev1.Secret{ObjectMeta: meta, Data: map[string][]byte{"user": []byte(hash)}}, nil
+	for _, use := range uses {
+		switch use.PasswordFormat {
+		case "auth-file":
+			secret.Data["auth"] = []byte("user:" + hash)
+		case "auth-map":
+			secret.Data["user"] = []byte(hash)
+		default:
+			secret.Type = corev1.SecretTypeTLS
+		}
+	}
+	if secret.Type != corev1.SecretTypeTLS {
+		return secret, nil
 	}
 
 	hosts := sets.New[string]()
@@ -76,9 +84,8 @@ func Secret(uses []routes.Dependency, now time.Time) (*corev1.Secret, error) {
 	}
 
 	certificate = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
-	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeTLS, Data: map[string][]byte{
-		corev1.TLSCertKey:       certificate,
-		"ca.crt":                certificate,
-		corev1.TLSPrivateKeyKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey}),
-	}}, nil
+	secret.Data[corev1.TLSCertKey] = certificate
+	secret.Data[corev1.TLSPrivateKeyKey] = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey})
+	secret.Data["ca.crt"] = certificate
+	return secret, nil
 }
