@@ -5,6 +5,9 @@
 // order in which a chart applies its objects therefore does not matter. Only the ServedRoute shows the rest, such as a
 // missing Service, a path that another Ingress has, or a full fleet.
 //
+// The Gateways are unknown too. A host below another namespace's exclusive wildcard route is therefore reported as taken,
+// even if the host's own HTTPS listener refuses that route.
+//
 // A caller prepares each Fleet once for each checkpoint, and then does this for each Request:
 //
 //  1. It collects the results of Fleet.Check, and adds NotChecked for each fleet of the class that it could not prepare.
@@ -146,5 +149,6 @@ func (f *Fleet) isServed(i *networkingv1.Ingress) bool {
 // isWorthWarning is false for a note, and for a problem that the real Secrets or other objects may not have.
 func isWorthWarning(p model.Problem) bool {
 	isNote := p.Effect == model.Served && !p.IsTypo
-	return !isNote && !p.DependsOnOthers && p.Reason != model.ReasonCertificateInvalid
+	concernsCertificate := p.Reason == model.ReasonCertificateInvalid || p.Reason == model.ReasonSecretNotFound
+	return !isNote && !concernsCertificate && !p.DependsOnOthers
 }

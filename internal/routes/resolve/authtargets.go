@@ -179,12 +179,14 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 // counts as the latter if it is in the domain of one of the object's hosts. For shop.example.org, that is true of
 // sso.example.org, but not of login.example.net.
 func (f *targetFinder) mayLeadToRoute() bool {
-	host := f.url.Host
-	owner := f.Hosts.OwnerOf(host)
 	if f.namesOtherPort() {
 		return false
 	}
-	if owner.Namespace == f.member.Namespace || owner == model.AnyRoutes || f.Options.IsShared(host) {
+
+	host := f.url.Host
+	owner := f.Hosts.OwnerOf(host)
+	isOwnHost := owner.Namespace == f.member.Namespace || f.member.Names(model.HostSite(host))
+	if isOwnHost || owner == model.AnyRoutes || f.Options.IsShared(host) {
 		return true
 	}
 
