@@ -132,7 +132,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "TLS host that a sibling lists", objects: tlsIngress + withOtherTLSHost(sibling("/b")), want: "0 a=works b=works"},
 		{name: "TLS and no host", objects: withOtherTLSHost(nginxIngress("a/a", "/")), settings: "tenants: {hostlessNamespaces: [a]}", want: "0 a=works"},
 		{name: "invalid hosts", objects: nginxIngress("a/a", "$A/.*", "use-regex: 'true'") + nginxIngress("a/b", "$B/b"), want: "1 a=refused HostInvalid b=refused HostInvalid"},
-		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", want: "1 b=refused HostTaken"},
+		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", settings: "class: nginx", want: "1 b=refused HostTaken"},
 		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
 		{
 			name: "string prefix below a protection", want: "1 a=works b=differs PathMatching",
@@ -252,7 +252,9 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 	objects += nginxIngress("b/staff", "staff.example/", "auth-type: basic", "auth-secret: c/staff") + nginxController("--default-ssl-certificate=c/tls") +
 		nginxIngress("b/mesh", "mesh.example/", "service-upstream: 'true'") +
 		strings.Replace(nginxIngress("b/unlisted", "unlisted.example/"), "rules:", "tls: [{hosts: [ca.example], secretName: tls}], rules:", 1)
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
+	defaults := t.TempDir() + "/defaults.yaml"
+	write(t, defaults, "spec: {ingress: {}}")
+	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", defaults)
 	if !strings.HasSuffix(out, "9 (works: 0, differs: 2, refused: 7)\n") || strings.Contains(out, "hunter2") || !strings.Contains(out, "not checked: Service b/web") {
 		t.Fatalf("unexpected output:\n%s", out)
 	}

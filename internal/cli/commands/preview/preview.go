@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -53,7 +54,7 @@ type Request struct {
 	Namespace string
 	// Accepted names the differences that the operator has reviewed. See Finding.names.
 	Accepted []string
-	// Settings are the operator's. They may be nil.
+	// Settings are the operator's. They are nil if they are unknown.
 	Settings *v1alpha1.IngressConfig
 	// ProxyService is from the operator's chart values.
 	ProxyService ProxyService
@@ -146,9 +147,9 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	}
 
 	decider := &routes.Decider{Options: options}
-	p.holdExcess(decider, objects)
+	held := holdExcess(decider, objects)
 	p.decision = decider.Decide(objects)
-	for _, problem := range p.decision.Problems {
+	for _, problem := range slices.Concat(held, p.decision.Problems) {
 		p.addProblem(problem)
 	}
 
@@ -165,6 +166,9 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	p.compareController()
 
 	// 3. Summarize.
+	if p.Settings == nil {
+		p.excuseUnknownSettings(*objects)
+	}
 	return p.summarize()
 }
 
@@ -287,22 +291,22 @@ func (p *preview) noMatchError() error {
 	return fmt.Errorf("no Ingress has the class %q%s", p.Class, text.String())
 }
 
-// holdExcess holds the Ingresses for which a new fleet would have no room.
-func (p *preview) holdExcess(decider *routes.Decider, objects *routes.Input) {
-	refused := sets.New[model.Object]()
-	for _, outcome := range decider.Admit(objects, routes.Changes{Changed: sets.KeySet(p.results)}, admit.DefaultStoredBytes) {
-		refused.Insert(outcome.From.Object)
-		p.addProblem(outcome.Problems[0])
+// holdExcess holds the Ingresses for which a new fleet would have no room, and returns their problems.
+func holdExcess(decider *routes.Decider, objects *routes.Input) (problems []model.Problem) {
+	all := sets.New[model.Object]()
+	for _, i := range objects.Ingresses {
+		all.Insert(parse.ObjectOf(i))
 	}
 
-	objects.Ingresses = nil
-	for _, i := range p.ingresses {
-		if refused.Has(parse.ObjectOf(i)) {
-			objects.Held.Ingresses = append(objects.Held.Ingresses, i)
-		} else {
-			objects.Ingresses = append(objects.Ingresses, i)
-		}
+	refused := sets.New[model.Object]()
+	for _, outcome := range decider.Admit(objects, routes.Changes{Changed: all}, admit.DefaultStoredBytes) {
+		refused.Insert(outcome.From.Object)
+		problems = append(problems, outcome.Problems[0])
 	}
+
+	isRefused := func(i *networkingv1.Ingress) bool { return refused.Has(parse.ObjectOf(i)) }
+	objects.Held.Ingresses, objects.Ingresses = sliceutil.Partition(objects.Ingresses, isRefused)
+	return problems
 }
 
 // addProblem turns a problem into a finding for its Ingress, or for the fleet if it concerns another object.

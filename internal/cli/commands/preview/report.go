@@ -41,7 +41,7 @@ type MigrationReport struct {
 	Controller []Finding `json:"controller"`
 	// NotChecked names the inputs that were not given or could not be read.
 	NotChecked []string `json:"notChecked"`
-	// Incomplete is true if an input exists but could not be read.
+	// Incomplete is true if an input exists but could not be read, or if a migration needs settings that were not given.
 	Incomplete bool `json:"incomplete"`
 	// SuggestedSettings has the entries with which more Ingresses work.
 	SuggestedSettings *v1alpha1.IngressConfig `json:"suggestedSettings"`
@@ -70,7 +70,7 @@ type Ingress struct {
 	Name      string        `json:"name"`
 	Verdict   Compatibility `json:"verdict"`
 	Findings  []Finding     `json:"findings"`
-	// Assumed names the Services and Secrets that were not available, and that the verdict assumes to be valid.
+	// Assumed names the Services, Secrets and settings that were not available, and that the verdict assumes to be suitable.
 	Assumed []string `json:"assumed,omitempty"`
 }
 

@@ -40,6 +40,7 @@ func (r *Request) ParseValues(ctx context.Context, content []byte) error {
 
 	r.ProxyService = ptr.Deref(file.Proxy.Service, ProxyService{})
 	if file.Spec == nil && file.Proxy.Service != nil {
+		r.Settings = &v1alpha1.IngressConfig{} // the fleet has the defaults
 		return nil
 	}
 
