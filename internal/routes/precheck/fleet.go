@@ -106,7 +106,8 @@ func (f *Fleet) Check(r Request) []Finding {
 		return []Finding{NotChecked(r.Ingress, err.Error())}
 	}
 
-	edit := parse.NewIngress(r.Ingress, &f.options)
+	decider := &routes.Decider{Options: f.options, Mode: f.mode}
+	edit := decider.Parse(r.Ingress)
 	in := &routes.Input{Objects: routes.Objects{Classes: r.Classes, Ingresses: []*networkingv1.Ingress{r.Ingress}}, Owners: f.owners}
 	if err := addStandIns(in, edit, &f.options); err != nil {
 		return []Finding{NotChecked(r.Ingress, err.Error())}
@@ -119,7 +120,6 @@ func (f *Fleet) Check(r Request) []Finding {
 		changes.Before.Ingresses = []*networkingv1.Ingress{r.Old}
 	}
 
-	decider := &routes.Decider{Options: f.options, Mode: f.mode}
 	if refused := decider.Admit(in, changes, admit.DefaultStoredBytes); len(refused) > 0 {
 		return []Finding{heldFinding(refused[0].Problems[0])}
 	}
