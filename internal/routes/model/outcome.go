@@ -61,6 +61,12 @@ type Problem struct {
 	DependsOnOthers bool `json:"-"`
 }
 
+// AsDependent returns a copy with DependsOnOthers.
+func (p Problem) AsDependent() Problem {
+	p.DependsOnOthers = true
+	return p
+}
+
 // dependentError marks an error that gives its Problem the field DependsOnOthers.
 type dependentError struct{ error }
 
@@ -113,12 +119,6 @@ func NewProblem(from Origin, reason Reason, format string, args ...any) Problem 
 // AsDifference returns a copy with the effect Differs, for a problem that closes no route.
 func (p Problem) AsDifference() Problem {
 	p.Effect = Differs
-	return p
-}
-
-// AsDependent returns a copy with DependsOnOthers.
-func (p Problem) AsDependent() Problem {
-	p.DependsOnOthers = true
 	return p
 }
 

@@ -155,6 +155,7 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "too many routes", settings: "limits: {namespaces: {web: {routes: 1}}}", edit: ingress(shop + " shop.example.org/a"), old: served, want: KindHeld},
 		{name: "auth-url of a foreign Service", edit: ingress(shop, "auth-url=http://sso.login.svc/"), old: served, want: KindClosed, text: "authURLs"},
 		{name: "auth-url of an external server", edit: ingress(shop, "auth-url=https://login.example.net/"), want: KindClosed},
+		{name: "auth-url of another domain", edit: ingress("web/new shop.example/", "auth-url=https://login.example/"), want: KindClosed},
 		{name: "auth-url of an address", edit: ingress(shop, "auth-url=http://192.0.2.7/"), want: KindClosed},
 		{name: "auth-url of another port", edit: ingress(shop, "auth-url=https://sso.example.org:8443/"), want: KindClosed},
 		{name: "auth-url of a foreign host", edit: ingress(shop, "auth-url=https://taken.example.org/auth"), want: KindClosed},

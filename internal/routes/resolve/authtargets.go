@@ -202,13 +202,13 @@ func (f *targetFinder) mayLeadToRoute() bool {
 	return f.Hosts.IsUnclaimed(host) && slices.ContainsFunc(f.member.Rules, isNearby)
 }
 
-// haveSameDomain reports whether two hosts end in the same two labels, or differ only in their first.
+// haveSameDomain reports whether two hosts end in the same two labels.
 func haveSameDomain(a, b string) bool {
 	lastLabels := func(host string) []string {
 		labels := strings.Split(host, ".")
 		return labels[max(0, len(labels)-2):]
 	}
-	return slices.Equal(lastLabels(a), lastLabels(b)) || model.WildcardOf(a) == model.WildcardOf(b)
+	return slices.Equal(lastLabels(a), lastLabels(b))
 }
 
 // hasFixedHost reports whether the URL names its host, instead of using $host.
