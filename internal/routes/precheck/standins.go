@@ -22,6 +22,7 @@ func addStandIns(in *routes.Input, ingress *parse.Declaration, options *parse.Op
 	hasPasswords := map[model.Object]bool{}
 	for _, d := range append(routes.Dependencies(nil, options), routes.DependenciesOf(ingress, options)...) {
 		d.Hosts = nil
+		d.UnlistedHosts = nil
 		uses[d.Object] = append(uses[d.Object], d)
 		hasPasswords[d.Object] = hasPasswords[d.Object] || d.PasswordFormat != ""
 	}
