@@ -63,6 +63,7 @@ linters:
           - "**/internal/stored/unreachable/*.go"
           - "**/internal/inspect/**"
           - "**/internal/changelog/record/*.go"
+          - "**/internal/apiserver/teamhistory/*.go"
           - "**/pkg/controller/queue/*.go"
           - "!$test"
           allow:

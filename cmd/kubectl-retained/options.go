@@ -47,6 +47,8 @@ type options struct {
 	allNamespaces bool
 	// onlyFleet is the namespace that clusterToRead has chosen, or empty.
 	onlyFleet string
+	// acceptsTeamNamespace means that the command also works in a namespace without a fleet.
+	acceptsTeamNamespace bool
 }
 
 func newOptions(streams genericiooptions.IOStreams, p *progress, code *int) *options {
@@ -242,6 +244,10 @@ func (o *options) cluster() (*source.Cluster, error) {
 	}
 
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
+	if o.acceptsTeamNamespace {
+		config.WarningHandler = withoutNotServed{config.WarningHandler}
+	}
+
 	config = rest.CopyConfig(config)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return requestCounter{next, o.progress} })
 	cluster, err := source.NewCluster(config, namespace)

@@ -56,7 +56,10 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.RetainedCheckpointList{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref),
 		v1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
 		v1alpha1.RouteCertificate{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_RouteCertificate(ref),
+		v1alpha1.RouteChange{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RouteChange(ref),
 		v1alpha1.RouteFleet{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_RouteFleet(ref),
+		v1alpha1.RouteHistory{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_RouteHistory(ref),
+		v1alpha1.RouteHistoryGap{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_RouteHistoryGap(ref),
 		v1alpha1.RoutePath{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_RoutePath(ref),
 		v1alpha1.RouteProblem{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_RouteProblem(ref),
 		v1alpha1.RouteSplit{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_RouteSplit(ref),
@@ -2578,6 +2581,80 @@ func schema_pkg_apis_retained_v1alpha1_RouteCertificate(ref common.ReferenceCall
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_RouteChange(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteChange is one namespace's part of a ChangeRecord. It has either causes or weakened.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"time": {
+						SchemaProps: spec.SchemaProps{
+							Description: "time is when the change happened.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"fleet": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fleet is the namespace and the name of the fleet's template, such as \"edge/web\".",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"outcome": {
+						SchemaProps: spec.SchemaProps{
+							Description: "outcome is how far the deployment had got when it was recorded.\n\nPossible enum values:\n - `\"Acknowledged\"` means that a pod acknowledged the configuration, but no checkpoint was promoted.\n - `\"Pending\"` means that this is the newest configuration and no pod has acknowledged it yet.\n - `\"Recovery\"` means that no configuration could be rendered, and pods were started from this configuration's checkpoint.\n - `\"Refused\"` means that pods rejected the configuration and none acknowledged it.\n - `\"Replaced\"` means that a newer configuration replaced this one before any pod responded.\n - `\"Retained\"` means that a pod acknowledged the configuration and its checkpoint was promoted.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Acknowledged", "Pending", "Recovery", "Refused", "Replaced", "Retained"},
+						},
+					},
+					"causes": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "causes lists the namespace's objects that changed together with the configuration.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.ChangedObject{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"weakened": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "weakened lists the namespace's losses of protection. They have no fieldManager, which could be another tenant's.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.WeakenedRoute{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"time", "fleet"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.ChangedObject{}.OpenAPIModelName(), v1alpha1.WeakenedRoute{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_RouteFleet(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2702,6 +2779,122 @@ func schema_pkg_apis_retained_v1alpha1_RouteFleet(ref common.ReferenceCallback) 
 		},
 		Dependencies: []string{
 			v1alpha1.RoutePath{}.OpenAPIModelName(), v1alpha1.RouteProblem{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RouteHistory(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteHistory is what the history subresource of a ServedRoute returns: the part of the change logs that names the object or its Services. It has nothing about other namespaces, so it is not signed.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata has the namespace and the name of the ServedRoute, which need not exist anymore. The name \"-\" stands for the whole namespace.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"changes": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "changes lists up to 500 changes since the namespace was created, newest first.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.RouteChange{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"gaps": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "gaps lists up to 50 periods in which changes may be missing, by their end, newest first.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.RouteHistoryGap{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.RouteChange{}.OpenAPIModelName(), v1alpha1.RouteHistoryGap{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RouteHistoryGap(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteHistoryGap is a period in which a site may have changed, although the history lists no such change.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"from": {
+						SchemaProps: spec.SchemaProps{
+							Description: "from is the start of the period. It is absent if it is unknown.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"to": {
+						SchemaProps: spec.SchemaProps{
+							Description: "to is the end of the period.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is FleetChanged, RolledBack, OtherObjectChanged, NotListed, NotRecorded, Pruned or Damaged.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message explains the reason.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"to", "reason", "message"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
 	}
 }
 

@@ -110,6 +110,9 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if s.routes != nil {
 		resources["servedroutes"] = s.routeStorage()
 	}
+	if s.routes != nil && s.recorder != nil {
+		resources["servedroutes/history"] = s.historyStorage()
+	}
 
 	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = resources
 	if err := generic.InstallAPIGroup(&group); err != nil {

@@ -15,7 +15,7 @@ import (
 var (
 	viewKinds = []reflect.Type{
 		reflect.TypeFor[views.RetainedCheckpoint](), reflect.TypeFor[views.DeploymentIntent](),
-		reflect.TypeFor[views.ServedRoute](), reflect.TypeFor[views.ChangeRecord](),
+		reflect.TypeFor[views.ServedRoute](), reflect.TypeFor[views.ChangeRecord](), reflect.TypeFor[views.RouteHistory](),
 	}
 	viewPackage = viewKinds[0].PkgPath()
 	definitions = openapi.GetOpenAPIDefinitions(func(string) spec.Ref { return spec.Ref{} })

@@ -37,7 +37,7 @@ func TestReference_Resources(t *testing.T) {
 	resources := append([]resourceInfo{
 		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config", "files", "attestation"),
 		viewInfo(t, deploymentintent.NewStorage(nil, registry.Coverage{}), "publickey"),
-		viewInfo(t, servedroute.NewStorage(nil, registry.Coverage{}, nil)),
+		viewInfo(t, servedroute.NewStorage(nil, registry.Coverage{}, nil), "history"),
 		viewInfo(t, changerecord.NewStorage(nil, nil, nil), "config", "content"),
 	}, crdInfos(t)...)
 

@@ -61,6 +61,7 @@ These paths are under `/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/NAM
 | `changerecords/NAME/content` | All recorded files and routes, in the form whose digest the record signs. | `retained-config-reader` |
 | `retainedcheckpoints/NAME/attestation?subject=SHA256` | A signed statement of the checkpoint's digests and conditions. It includes the optional `subject`, which the server does not check. | `retained-viewer` |
 | `deploymentintents/NAME/publickey` | The verification keys as PEM, newest first. The template need not exist. | `retained-viewer` |
+| `servedroutes/NAME/history` | A [RouteHistory](#routehistory) of the object and its Services, or of the whole namespace if NAME is `-`. It also needs ServedRoutes. | `retained-viewer`, in the team's namespace |
 {{ range reverse . }}
 ## {{ .GroupVersionString }}
 {{ $stored := eq .Group "haproxy-haptic.org" }}

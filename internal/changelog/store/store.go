@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -87,12 +88,28 @@ func (s *Store) Fleets() []record.Fleet {
 // Records returns shallow copies of a fleet's records, by chain and sequence number.
 func (s *Store) Records(f record.Fleet) []*views.ChangeRecord {
 	var records []*views.ChangeRecord
-	for _, name := range record.Chains {
-		for _, r := range s.chain(chainID{f, name}).records() {
-			records = append(records, new(*r))
-		}
+	for r := range s.Snapshot(f) {
+		records = append(records, new(*r))
 	}
 	return records
+}
+
+// Snapshot is like Records, but copies nothing. Every iteration yields the same records, which must not be modified.
+func (s *Store) Snapshot(f record.Fleet) iter.Seq[*views.ChangeRecord] {
+	var segments []*segment
+	for _, name := range record.Chains {
+		segments = append(segments, s.chain(chainID{f, name}).segments...)
+	}
+
+	return func(yield func(*views.ChangeRecord) bool) {
+		for _, segment := range segments {
+			for _, r := range segment.records {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Head returns the position of the newest authentic record in each of a fleet's chains. It omits chains without one.

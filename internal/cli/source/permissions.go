@@ -26,6 +26,8 @@ type Command struct {
 	// Purpose completes "An administrator can", which replaces the line for users who may not run it.
 	Purpose string
 	Needs   Permission
+	// Otherwise is suggested to users who lack that permission. It may be nil.
+	Otherwise *Command
 }
 
 // IsPermitted asks the cluster whether the user has a permission.
@@ -47,6 +49,9 @@ func (c *Cluster) Suggest(ctx context.Context, command Command) string {
 
 	purpose := display.Printable(command.Purpose)
 	if permitted, _ := c.IsPermitted(ctx, command.Needs); !permitted {
+		if command.Otherwise != nil {
+			return c.Suggest(ctx, *command.Otherwise)
+		}
 		return fmt.Sprintf("An administrator can %s.\n", purpose)
 	}
 	return fmt.Sprintf("To %s, run:\n  %s\n", purpose, c.Kubectl.Command(command.Args...))

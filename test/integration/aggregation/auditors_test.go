@@ -168,8 +168,8 @@ func runPlugin(t *testing.T, kubeconfig string, args ...string) (printed string,
 }
 
 // retain records an output with a map and a certificate as the intent, and stores its checkpoint
-// with the real publisher.
-func retain(t *testing.T) *checkpoint.Output {
+// with the real publisher. Its causes are the Ingress web/pay and moreCauses.
+func retain(t *testing.T, moreCauses ...fencing.ChangeCause) *checkpoint.Output {
 	t.Helper()
 	o := newOutput(t, "audited")
 	uid := string(templateUID(t, edge))
@@ -189,7 +189,7 @@ func retain(t *testing.T) *checkpoint.Output {
 		UID: uid, Epoch: 1, Claim: "c", PlanID: id, Checksum: o.Checksum(), Holder: "leader",
 		History: fencing.History{{PlanID: id, Checksum: o.Checksum(), First: now, Last: now, Epoch: 1, Change: &fencing.Change{
 			Number: 1, Checksum: o.Checksum(), Routes: fencing.ChangeCounts{Added: 1},
-			Causes: []fencing.ChangeCause{{Kind: "Ingress", Namespace: "web", Name: "pay", FieldManager: "argocd-controller"}},
+			Causes: append([]fencing.ChangeCause{{Kind: "Ingress", Namespace: "web", Name: "pay", FieldManager: "argocd-controller"}}, moreCauses...),
 		}}},
 	}
 	t.Cleanup(func() {

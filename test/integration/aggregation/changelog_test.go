@@ -27,7 +27,7 @@ import (
 const logNamespace = "holdfast-log"
 
 // serveWithLog starts a server that records an empty change log, and installs the roles for users.
-func serveWithLog(t *testing.T) *server {
+func serveWithLog(t *testing.T, flags ...string) *server {
 	t.Helper()
 	// Helm refuses to install over these ClusterRoles, so they must not outlive the test.
 	roles, err := os.ReadFile("../../../manifests/base/apiserver/viewer-roles.yaml")
@@ -37,7 +37,7 @@ func serveWithLog(t *testing.T) *server {
 	applyForTest(t, string(roles))
 	// A namespace cannot be deleted once the server is gone, so every test has its own.
 	namespace := kube(t, "create", "namespace", fmt.Sprint("log-", time.Now().UnixNano()), "-o", "jsonpath={.metadata.name}")
-	return serve(t, "", "--change-log-namespace="+namespace)
+	return serve(t, "", append(flags, "--change-log-namespace="+namespace)...)
 }
 
 // awaitRecords waits for a number of records of one type, and returns the last one.

@@ -72,6 +72,8 @@ func TestRBAC_BuiltInRolesGrantViewsButNotConfig(t *testing.T) {
 			{"get", views.GroupName, "changerecords/content", fleet}:       reads,
 			{"get", views.GroupName, "deploymentintents/publickey", fleet}: true,
 			{"get", views.GroupName, "retainedcheckpoints/files", fleet}:   true,
+			{"get", views.GroupName, "servedroutes/history", fleet}:        true,
+			{"get", views.GroupName, "servedroutes/history", web}:          false,
 			// The role is bound in the fleet's namespace, so this shows that it never grants the signing key's kind.
 			{"get", "", "podtemplates", fleet}:                            false,
 			{"list", "", "podtemplates", fleet}:                           false,

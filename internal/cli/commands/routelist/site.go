@@ -37,6 +37,22 @@ func HistoryCommand(all []*views.ServedRoute, selector site.Selector) source.Com
 		Args:    slices.Concat([]string{"retained", "history"}, scope, []string{"--site", selector.String()}),
 		Purpose: "see what changed",
 		Needs:   source.Permission{Verb: "list", Group: views.GroupName, Resource: source.RecordViews, Namespace: namespace},
+
+		Otherwise: teamHistoryCommand(all, selector),
+	}
+}
+
+// teamHistoryCommand returns the command for a user who may not read the fleet's log. It returns nil unless the views are of one namespace.
+func teamHistoryCommand(all []*views.ServedRoute, selector site.Selector) *source.Command {
+	if len(all) == 0 || slices.ContainsFunc(all, func(v *views.ServedRoute) bool { return v.Namespace != all[0].Namespace }) {
+		return nil
+	}
+
+	namespace := all[0].Namespace
+	return &source.Command{
+		Args:    []string{"retained", "history", "-n", namespace, "--site", selector.String()},
+		Purpose: "see what changed",
+		Needs:   source.Permission{Verb: "get", Group: views.GroupName, Resource: source.RouteViews, Subresource: "history", Namespace: namespace},
 	}
 }
 

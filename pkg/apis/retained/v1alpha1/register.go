@@ -27,7 +27,7 @@ func AddToScheme(scheme *runtime.Scheme) error {
 		&RetainedCheckpoint{}, &RetainedCheckpointList{},
 		&DeploymentIntent{}, &DeploymentIntentList{},
 		&ChangeRecord{}, &ChangeRecordList{},
-		&ServedRoute{}, &ServedRouteList{},
+		&ServedRoute{}, &ServedRouteList{}, &RouteHistory{},
 		&RetainedCheckpointConfigOptions{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)

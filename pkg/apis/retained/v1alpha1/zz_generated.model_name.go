@@ -198,8 +198,23 @@ func (in RouteCertificate) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteChange) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteChange"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RouteFleet) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.RouteFleet"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteHistory) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteHistory"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteHistoryGap) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteHistoryGap"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
