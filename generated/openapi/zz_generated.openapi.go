@@ -2875,7 +2875,7 @@ func schema_pkg_apis_retained_v1alpha1_RouteHistoryGap(ref common.ReferenceCallb
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is FleetChanged, RolledBack, OtherObjectChanged, NotListed, NotRecorded, Pruned or Damaged.",
+							Description: "reason is FleetChanged, RolledBack, Pinned, OtherObjectChanged, NotListed, NotRecorded, Pruned or Damaged.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

@@ -45,7 +45,9 @@ func (r *commandsRun) argumentsOf(row commandRow) []string {
 	if args[0] == "version" {
 		return args
 	}
-	if args[0] != "preview" && !slices.Contains(args, "-A") {
+	if last := len(args) - 1; args[last] == "AS-TEAM" {
+		args = append(args[:last], "--namespace", r.apps.oldest.namespace(), "--as="+teamUser)
+	} else if args[0] != "preview" && !slices.Contains(args, "-A") {
 		args = append(args, "--namespace", r.fleet)
 	}
 	return slices.Concat(args, r.extraFlags, []string{"-v=6"})

@@ -44,6 +44,9 @@ func (r *commandsRun) prepareIngresses(ctx context.Context, size int) error {
 	if err := r.apps.growTo(ctx, size); err != nil {
 		return err
 	}
+	if err := r.bindTeamUser(ctx); err != nil {
+		return err
+	}
 	if err := r.storeCheckpoints(ctx, r.apps.renew); err != nil {
 		return err
 	}

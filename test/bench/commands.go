@@ -65,6 +65,8 @@ type commandRow struct {
 	maxRequests   int
 	// maxWithFullLog is the target for the CPU time in that pass.
 	maxWithFullLog time.Duration
+	// maxYardsticksWithFullLog is the target for the elapsed time in that pass.
+	maxYardsticksWithFullLog float64
 }
 
 var yardstick = commandRow{line: "get ingress -A -o yaml"}
@@ -93,6 +95,7 @@ func commandRows() []commandRow {
 		{line: "history", passes: []string{passViewer, passFullLog}},
 		{line: "history --site HOST", passes: slices.Concat(viewer, log), maxRequests: 5},
 		{line: "history --since 1h", passes: log, maxWithFullLog: 500 * time.Millisecond},
+		{line: "history AS-TEAM", passes: log, maxYardsticksWithFullLog: 0.1},
 		{line: "history -p", passes: remote, isPaged: true, maxYardsticks: 1},
 		{line: "history --verify", passes: log},
 		{line: "config", passes: remote, isPublished: true},
@@ -111,7 +114,7 @@ func commandRows() []commandRow {
 
 func (row commandRow) hasTargetIn(pass string) bool {
 	if pass == passFullLog {
-		return row.maxWithFullLog > 0
+		return row.maxWithFullLog > 0 || row.maxYardsticksWithFullLog > 0
 	}
 	return pass == passPlain && (row.maxYardsticks > 0 || row.maxRequests > 0)
 }
@@ -185,7 +188,7 @@ func (r *commandsRun) runPass(ctx context.Context, pass string, prepare func(con
 
 	logf("  %s, with %d applications", pass, r.size)
 	logf("    %-38.38s %s", "", costHeading)
-	if pass == passPlain {
+	if pass == passPlain || pass == passFullLog && r.yardstick == 0 {
 		cost, err := r.medianCost(ctx, r.commands.kubectl, yardstick, r.ordinary.repeats)
 		if err != nil {
 			return err
@@ -246,6 +249,7 @@ func (r *commandsRun) addTargets(pass string, row commandRow, cost commandCost) 
 	}
 	if pass == passFullLog {
 		add(cost.cpu.Seconds(), row.maxWithFullLog.Seconds(), "s")
+		add(cost.elapsed.Seconds()/r.yardstick.Seconds(), row.maxYardsticksWithFullLog, "x")
 		return
 	}
 

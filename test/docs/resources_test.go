@@ -60,6 +60,7 @@ func TestReference_Resources(t *testing.T) {
 		text += "* [Field selectors](#field-selectors): " + reference.Code(r.selectors...) + "\n\n"
 		reference.Check(t, page, r.kind, text+reference.Table([]string{"Column of `kubectl get`", "Content"}, columns))
 	}
+	reference.Check(t, page, "RouteHistory", "* Resource: `servedroutes/history`, which supports only `get`\n")
 	reference.Check(t, page, "kinds", reference.Table([]string{"Kind", "API version", "Resource", "Short names"}, index))
 }
 

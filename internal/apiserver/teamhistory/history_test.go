@@ -215,6 +215,7 @@ func TestSelect_DoesNotDependOnOtherNamespaces(t *testing.T) {
 		shared.Reported.Causes[activity].ResourceVersion = fmt.Sprint(activity)
 		exposed := weakened(201, "web", "shop")
 		exposed.Reported.Weakened[0].FieldManager = neighbor
+		exposed.Reported.Causes = deployed(201, "Ingress "+neighbor+"/a").Reported.Causes
 		changes = append(changes, shared, exposed, gapOf(300, 301, neighbor, neighbor))
 
 		for i := range changes {

@@ -9,6 +9,7 @@ const AllRoutes = "-"
 // object or its Services. It has nothing about other namespaces, so it is not signed.
 //
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+// +kubebuilder:object:root=true
 type RouteHistory struct {
 	metav1.TypeMeta `json:",inline"`
 	// metadata has the namespace and the name of the ServedRoute, which need not exist anymore. The name "-" stands for
