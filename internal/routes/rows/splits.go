@@ -103,6 +103,17 @@ func ReadSplit(key, value string) (s Split, ok bool) {
 // IsCanary is false for a standby.
 func (s Split) IsCanary() bool { return s.Total != "" }
 
+// IsIdle reports whether a split is a canary that no request can choose. It gets none even if the main Service is down.
+func (s Split) IsIdle() bool { return s.Weight == "0" && !s.letsClientsChoose() }
+
+// TakesAllOf reports whether a split is a canary that gets all requests of its route while it has endpoints. With
+// session affinity, the clients of the main Service stay there.
+func (s Split) TakesAllOf(route Route) bool {
+	return s.IsCanary() && s.Weight == s.Total && !s.letsClientsChoose() && !route.hasFlag("affinity")
+}
+
+func (s Split) letsClientsChoose() bool { return s.Header != "" || s.Cookie != "" }
+
 // Splits returns the splits by the PathID of their route. Each has at most two, even if the maps are hostile.
 func (m Maps) Splits() map[string][]Split {
 	splits := map[string][]Split{}

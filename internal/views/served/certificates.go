@@ -139,11 +139,11 @@ func needsCertificate(row rows.Row) bool {
 	return row.Route != "" && row.Site.Scheme != model.HTTP && !rows.ReadRoute(row.Route).PassesThrough()
 }
 
-// reportMissing marks s as Degraded if a Gateway's HTTPS listener has no certificate for one of its hosts. The outcome
+// reportMissing adds a problem and returns true if a Gateway's HTTPS listener has no certificate for a host. The outcome
 // usually says why, but not if an earlier release wrote it, or if the certificate was withheld to protect another host.
-func (x *tlsIndex) reportMissing(s *views.RouteFleet, paths []rows.Row) {
+func (x *tlsIndex) reportMissing(s *views.RouteFleet, paths []rows.Row) bool {
 	if slices.ContainsFunc(s.Problems, func(p views.RouteProblem) bool { return p.Reason == ReasonNoCertificate }) {
-		return
+		return false
 	}
 
 	at := slices.IndexFunc(paths, func(row rows.Row) bool {
@@ -151,13 +151,13 @@ func (x *tlsIndex) reportMissing(s *views.RouteFleet, paths []rows.Row) {
 		return needsCertificate(row) && row.Site.Scheme == model.HTTPS && isSingleHost && x.hosts.lookup(row.Site.Host) == nil
 	})
 	if at < 0 || reachesNoService(s.State) {
-		return
+		return false
 	}
 
-	s.State = views.RouteDegraded
 	prependProblem(s, views.RouteProblem{
 		Reason:  ReasonNoCertificate,
 		Message: "the HTTPS listener has no certificate for " + clean(paths[at].Site.Host, maxNameBytes) + ", so clients get the default certificate or a TLS error",
 		Fix:     "ask the listener's owner to check its Secret",
 	})
+	return true
 }

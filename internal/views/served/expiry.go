@@ -63,7 +63,7 @@ func (x *expiry) isReachedAt(now time.Time) bool {
 	return !x.notAfter.IsZero() && !now.Before(x.notAfter)
 }
 
-// reportExpired marks s as Degraded if one of the entry's certificates has expired.
+// reportExpired adds a problem for each of the entry's certificates that has expired.
 func (e *loadedEntry) reportExpired(s *views.RouteFleet, now time.Time) {
 	for _, x := range e.expiries {
 		if !x.isReachedAt(now) {
@@ -83,7 +83,6 @@ func (e *loadedEntry) reportExpired(s *views.RouteFleet, now time.Time) {
 			continue
 		}
 
-		s.State = views.RouteDegraded
 		s.Problems = slices.DeleteFunc(slices.Clone(s.Problems), func(listed views.RouteProblem) bool { return listed == p })
 		prependProblem(s, p)
 	}

@@ -25,10 +25,6 @@ func explain(f *views.RouteFleet, access views.Access) string {
 	return text + explainAccess(f, access)
 }
 
-func reachesNoService(state views.RouteState) bool {
-	return state == views.RouteClosed || state == views.RouteUnavailable
-}
-
 // WithFix returns the message of a problem, followed by its fix.
 func WithFix(p views.RouteProblem) string {
 	if p.Fix == "" {
@@ -46,7 +42,7 @@ func explainAccess(f *views.RouteFleet, access views.Access) string {
 	case f.Access != access:
 		return "Access is " + string(access) + " because another fleet serves it"
 	case has(views.ActionForward), has(views.ActionPassthrough):
-		return "Access will be " + string(access) + " once the Service is available"
+		return "The outage does not change who is allowed in, so access is still " + string(access)
 	case has(views.ActionRedirect):
 		return "Access is " + string(access) + " because it still sends a redirect"
 	}

@@ -58,6 +58,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		e := &c.entries[i]
 		entries[i] = e.Entry
 		s := &entries[i].Status
+		s.State = e.currentState(empty, failures, live.Now)
 		e.reportEmptyBackend(s, empty)
 		e.reportUnreachable(s, failures, empty)
 		unverified.withdrawFrom(s, e)
@@ -71,18 +72,11 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 	return entries
 }
 
-// reportEmptyBackend marks s as Degraded if one of the entry's backends is among those without endpoints, and as
-// Unavailable if no path works as a result.
+// reportEmptyBackend adds a problem if one of the entry's backends is among those without endpoints.
 func (e *loadedEntry) reportEmptyBackend(s *views.RouteFleet, empty sets.Set[string]) {
 	at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) })
-	if at < 0 || reachesNoService(s.State) {
+	if at < 0 || reachesNoService(e.Status.State) {
 		return
-	}
-
-	works := func(u upstream) bool { return !empty.Has(u.backend) && !empty.Has(u.authBackend) }
-	s.State = views.RouteUnavailable
-	if slices.ContainsFunc(e.upstreams, works) {
-		s.State = views.RouteDegraded
 	}
 
 	if s.Reason != string(model.ReasonServiceNotFound) { // that is the cause, and has a better fix

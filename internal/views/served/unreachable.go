@@ -32,33 +32,18 @@ func (l Live) connectionFailures() map[string]connectionFailure {
 	return failures
 }
 
-// reportUnreachable marks s as Degraded if a proxy cannot reach one of the entry's backends, and as Unavailable if no
-// path works on any proxy. It names the backend that the most proxies fail to reach.
+// reportUnreachable adds a problem if a proxy cannot reach one of the entry's backends. It names the backend that the
+// most proxies fail to reach.
 func (e *loadedEntry) reportUnreachable(s *views.RouteFleet, failures map[string]connectionFailure, empty sets.Set[string]) {
 	var failing []upstream
-	anyWorks := false
 	for _, u := range e.upstreams {
-		getsRequests := u.standsInFor == "" || empty.Has(u.standsInFor)
-		if !getsRequests || empty.Has(u.backend) {
-			continue
-		}
-
-		failure, fails := failures[u.backend]
-		if fails {
+		if _, fails := failures[u.backend]; fails && e.sendsRequestsTo(u, empty) {
 			failing = append(failing, u)
 		}
-
-		isReached := !fails || failure.Proxies < failure.readyProxies
-		anyWorks = anyWorks || isReached && !empty.Has(u.authBackend)
 	}
 
 	if len(failing) == 0 || s.State == views.RouteClosed {
 		return
-	}
-	if !anyWorks {
-		s.State = views.RouteUnavailable
-	} else if s.State == views.RouteServed {
-		s.State = views.RouteDegraded
 	}
 
 	worst := slices.MinFunc(failing, func(a, b upstream) int {
