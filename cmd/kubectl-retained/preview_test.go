@@ -407,6 +407,31 @@ func TestPreview_NamesSkippedFilesOfDirectory(t *testing.T) {
 	}
 }
 
+func TestPreview_NamesMisspelledIngresses(t *testing.T) {
+	other := nginxIngress("a/b", "y.example/")
+	for content, want := range map[string]string{
+		strings.Replace(other, "Ingress,", "INGRESS,", 1):                           `kind "INGRESS" is unknown`,
+		"{apiVersion: extensions/v1beta1, kind: ingress, metadata: {name: b}}":      "its apiVersion is not",
+		"apiVersion: networking.k8s.io/v1\nkind Ingress\nmetadata: {name: hunter2}": "could not find expected ':'",
+	} {
+		dir := t.TempDir()
+		write(t, dir+"/a.yaml", plainIngress)
+		write(t, dir+"/b.yaml", content)
+		if got, report := previewSummary(t, "", "-f", dir); got != "2 a=works" || !strings.Contains(report.NotChecked[0], want) {
+			t.Errorf("result = %q, not checked: %q, want %q", got, report.NotChecked, want)
+		}
+	}
+}
+
+func TestPreview_AssumesThatUnreadDefaultCertificateCoversItsHosts(t *testing.T) {
+	values := t.TempDir() + "/values.yaml"
+	write(t, values, "spec: {ingress: {tls: {defaultCertificate: {namespace: a, name: b}}}}")
+	_, report := previewSummary(t, strings.Replace(tlsIngress, "secretName: tls", "", 1), "-f", "-", "--values", values)
+	if findings := report.Ingresses[0].Findings; len(findings) > 0 {
+		t.Errorf("findings = %v, want none", findings)
+	}
+}
+
 func TestPreview_ReadsCluster(t *testing.T) {
 	list := func(object string) string { return "items:\n- " + object[4:] }
 	responses := map[string]string{

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"math/big"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -126,18 +128,32 @@ func TestDecide_CertificatesShareNoFilter(t *testing.T) {
 func TestDecide_ReportsInvalidSecret(t *testing.T) {
 	certificate, key := keyPair(t, 2027, "x.example", "x.example")
 	_, otherKey := keyPair(t, 2027, "x.example", "x.example")
-	const wrong = "Secret a/s does not contain a valid certificate in tls.crt and a matching key in tls.key"
+	issuer := testcerts.NewAuthority(t, "issuer").PEM
+	block := func(kind string, headers map[string]string) []byte {
+		return pem.EncodeToMemory(&pem.Block{Type: kind, Headers: headers, Bytes: []byte("hunter2")})
+	}
+	const tls = corev1.SecretTypeTLS
 	tests := []struct {
 		name             string
 		kind             corev1.SecretType
 		certificate, key []byte
 		want             string
 	}{
-		{"truncated chain", corev1.SecretTypeTLS, slices.Concat(certificate, certificate[:100]), key, "Secret a/s does not contain a valid certificate in tls.crt and a matching key in tls.key"},
-		{"other type without a key", corev1.SecretTypeOpaque, certificate, nil, `Secret a/s is of type "Opaque" and does not contain a valid certificate in tls.crt and a matching key in tls.key`},
-		{"wrong key", corev1.SecretTypeTLS, certificate, otherKey, wrong},
-		{"no key", corev1.SecretTypeTLS, certificate, nil, wrong},
-		{"no PEM", corev1.SecretTypeTLS, []byte("certificate"), key, wrong},
+		{"reversed chain", tls, slices.Concat(issuer, certificate), key, "has the certificates in tls.crt in the wrong order"},
+		{"encrypted key", tls, certificate, block("ENCRYPTED PRIVATE KEY", nil), "has an encrypted key in tls.key"},
+		{"encrypted key in the older format", tls, certificate, block("RSA PRIVATE KEY", map[string]string{"Proc-Type": "4,ENCRYPTED"}), "has an encrypted key in tls.key"},
+		{"SSH key", tls, certificate, block("OPENSSH PRIVATE KEY", nil), "has a key in tls.key that cannot be read"},
+		{"public key", tls, certificate, block("PUBLIC KEY", nil), "has no private key in PEM format in tls.key"},
+		{"wrong key", tls, slices.Concat(certificate, issuer), otherKey, "has a key in tls.key that does not match the certificate in tls.crt"},
+		{"no key", tls, certificate, nil, "has no tls.key"},
+		{"other type without a key", corev1.SecretTypeOpaque, certificate, nil, `is of type "Opaque" and has no tls.key`},
+		{"no certificate", tls, nil, key, "has no tls.crt"},
+		{"truncated chain", tls, slices.Concat(certificate, certificate[:100]), key, "has a damaged PEM block in tls.crt or tls.key"},
+		{"lost line breaks", tls, []byte(strings.ReplaceAll(string(certificate), "\n", " ")), key, "has a damaged PEM block in tls.crt or tls.key"},
+		{"no PEM", tls, []byte("hunter2"), key, "has no certificate in PEM format in tls.crt"},
+		{"encoded twice", tls, base64.StdEncoding.AppendEncode(nil, certificate), key, "has a tls.crt that is base64-encoded twice"},
+		{"request", tls, block("CERTIFICATE REQUEST", nil), key, "has a certificate request in tls.crt"},
+		{"unreadable certificate", tls, block("CERTIFICATE", nil), key, "has a certificate in tls.crt that cannot be read"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -145,9 +161,13 @@ func TestDecide_ReportsInvalidSecret(t *testing.T) {
 			in.Secrets = []*secrets.Secret{secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "s"}, Type: tc.kind,
 				Data: map[string][]byte{corev1.TLSCertKey: tc.certificate, corev1.TLSPrivateKeyKey: tc.key}})}
 			want := []model.Problem{{Object: model.Object{Kind: "Ingress", Namespace: "a", Name: "one"}, Reason: model.ReasonCertificateInvalid,
-				Field: "spec.tls[0]", Effect: model.Differs, Fix: "issue a valid certificate for the host", Message: tc.want}}
-			if diff := cmp.Diff(want, decide(t, in, parse.Options{}).Problems); diff != "" {
-				t.Errorf("problems (-want +got):\n%s", diff)
+				Field: "spec.tls[0]", Effect: model.Differs, Message: "Secret a/s " + tc.want}}
+			got := decide(t, in, parse.Options{}).Problems
+			if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(model.Problem{}, "Fix")); diff != "" {
+				t.Fatalf("problems (-want +got):\n%s", diff)
+			}
+			if fix := got[0].Fix; fix == "issue a valid certificate for the host" || strings.Contains(fix, "hunter2") {
+				t.Errorf("the fix is %q, want a specific one without content", fix)
 			}
 		})
 	}
@@ -172,18 +192,62 @@ func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
 }
 
 func TestDecide_MissingDefaultCertificateAffectsOnlyItsUsers(t *testing.T) {
-	const fix = "create the Secret, correct its name, or set the fleet's spec.ingress.tls.defaultCertificate"
 	in := inputOf(t, "1 a/one x.example tls:s; 2 b/two y.example tls:")
 	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example")}
 	name := model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}
 	want := []model.Problem{
 		{Object: model.Object{Kind: "Ingress", Namespace: "b", Name: "two"}, Reason: model.ReasonSecretNotFound,
-			Effect: model.Differs, Fix: fix, Field: "spec.tls[0]", Message: "spec.tls[0] has no secretName, and the default certificate is missing or invalid"},
+			Effect: model.Differs, Fix: "set secretName, or ask the operator to check spec.ingress.tls.defaultCertificate",
+			Field: "spec.tls[0].hosts[y.example]", Message: "host y.example: spec.tls[0] has no secretName, and the default certificate is missing or invalid"},
 		{Object: name, Reason: model.ReasonSecretNotFound,
-			Effect: model.Differs, Fix: fix, Message: "spec.ingress.tls.defaultCertificate: Secret edge/d of type kubernetes.io/tls does not exist"},
+			Effect: model.Differs, Fix: "create the Secret, or correct its name", Message: "spec.ingress.tls.defaultCertificate: Secret edge/d of type kubernetes.io/tls does not exist"},
 	}
 	if diff := cmp.Diff(want, decide(t, in, withDefaultCertificate(t, name)).Problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
+	}
+}
+
+func TestDecide_ReportsHostsThatTheDefaultCertificateFails(t *testing.T) {
+	const (
+		withDefault = "tls: {defaultCertificate: {namespace: edge, name: d}, includeUnlistedHosts: true}"
+		notValid    = "the default certificate is not valid for this host"
+	)
+	for _, tc := range []struct {
+		name, ingresses, options, want string
+		annotations                    map[string]string
+	}{
+		{name: "covered", ingresses: "1 a/one x.example tls:", options: withDefault},
+		{name: "not covered", ingresses: "1 a/one x.test tls:", options: withDefault, want: "host x.test: spec.tls[0] has no secretName, and " + notValid},
+		{name: "one of two hosts", ingresses: "1 a/one x.example x.test tls:", options: withDefault, want: "host x.test: "},
+		{name: "no default", ingresses: "1 a/one x.test tls:", options: "tls: {}", want: "no default certificate is configured; set secretName"},
+		{name: "not valid yet", ingresses: "1 a/one x.example tls:", options: "tls: {defaultCertificate: {namespace: edge, name: later}}", want: "is not valid before 2027"},
+		{name: "sibling has a Secret", ingresses: "1 a/one own.test tls:; 2 a/two own.test tls:s", options: withDefault},
+		{name: "sibling has a Secret, and no default", ingresses: "1 a/one own.test tls:; 2 a/two own.test tls:s", options: "tls: {}"},
+		{name: "unlisted host", ingresses: "1 a/one own.test/ x.test/ tls:s:own.test", options: withDefault, want: "no Secret in spec.tls covers it, and " + notValid},
+		{name: "unlisted host that is covered", ingresses: "1 a/one own.test/ x.example/ tls:s:own.test", options: withDefault},
+		{name: "unlisted host over HTTP", ingresses: "1 a/one own.test/ x.test/ tls:s:own.test", options: withDefault, annotations: annotationsOf("ssl-redirect=false")},
+		{name: "load balancer has the certificates", ingresses: "1 a/one x.test tls:", options: "listeners: {tlsAtLoadBalancer: true}"},
+		{name: "missing Secret, covered", ingresses: "1 a/one x.example tls:gone", options: withDefault, want: "or remove secretName to use the default certificate"},
+		{name: "missing Secret, not covered", ingresses: "1 a/one x.test tls:gone", options: withDefault, want: "; create the Secret, or correct its name"},
+		{name: "missing Secret, no default", ingresses: "1 a/one x.test tls:gone", options: "tls: {}", want: "or set the fleet's spec.ingress.tls.defaultCertificate"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inputOf(t, tc.ingresses)
+			in.Ingresses[0].Annotations = tc.annotations
+			in.Secrets = []*secrets.Secret{
+				secretOf(t, "edge/d", 2027, "*.example"), notBefore(secretOf(t, "edge/later", 2028, "*.example"), 2027), secretOf(t, "a/s", 2027, "own.test"),
+			}
+
+			var got []string
+			for _, p := range decide(t, in, optionsOf(t, tc.options)).Problems {
+				if p.Name == "one" && p.Effect == model.Differs {
+					got = append(got, p.Text())
+				}
+			}
+			if len(got) != min(len(tc.want), 1) || !strings.Contains(strings.Join(got, ""), tc.want) {
+				t.Errorf("differences = %q, want %q", got, tc.want)
+			}
+		})
 	}
 }
 

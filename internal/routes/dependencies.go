@@ -101,9 +101,25 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 	}
 
 	for _, source := range ingresses {
-		out = append(out, DependenciesOf(parse.NewIngress(source, options), options)...)
+		decl := parse.NewIngress(source, options)
+		out = append(out, DependenciesOf(decl, options)...)
+		out[0].Hosts = append(out[0].Hosts, hostsWithoutSecret(decl)...) // out[0] is the default certificate
 	}
 	return slices.DeleteFunc(out, hasInvalidName)
+}
+
+// hostsWithoutSecret returns the hosts for which an Ingress asks for TLS without listing them for a Secret.
+func hostsWithoutSecret(decl *parse.Declaration) (hosts []string) {
+	for _, entry := range decl.TLS {
+		if entry.Secret != "" {
+			continue
+		}
+
+		for _, name := range entry.Names {
+			hosts = append(hosts, name.Host)
+		}
+	}
+	return append(hosts, decl.UnlistedHosts...)
 }
 
 // DependenciesOf returns the Services and Secrets of one Ingress or route.

@@ -86,12 +86,36 @@ func TestWalker_RejectsInvalidYAML(t *testing.T) {
 		"a: &a {<<: *a}":          "nested more than 100 deep",
 		"<<: hunter2":             "merges a value that is not a mapping",
 		bomb:                      "too large after expanding",
+		"a: b\nhunter2\nc: d":     "line 2: could not find expected ':'",
+		"a: [hunter2":             "did not find expected ',' or ']'",
+		"a:\n  - b\n  hunter2: c": "did not find expected '-' indicator",
+		"a: *hunter2":             "unknown anchor referenced",
 		"a: .inf":                 "not finite",
 		"a: b\n...\nc: hunter2":   "document 2 is not valid YAML",
 		"a: b\r---\rc: hunter2\r": "unexpected content after the end",
 	} {
 		if _, err := readAll(document, false); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: error %v, want one with %q", document, err, want)
+		}
+	}
+}
+
+func TestReader_NamesUnknownKinds(t *testing.T) {
+	for fields, want := range map[string]string{
+		"apiVersion: networking.k8s.io/v1, kind: INGRESS": `a.yaml, whose kind "INGRESS" is unknown in apiVersion networking.k8s.io/v1`,
+		"apiVersion: networking.k8s.io/v1, kind: Ingres":  `a.yaml, whose kind "Ingres" is unknown in apiVersion networking.k8s.io/v1`,
+		"apiVersion: v1, kind: service":                   `a.yaml, whose kind "service" is unknown in apiVersion v1`,
+		"apiVersion: V1, kind: Secret":                    `a.yaml, whose kind "Secret" is unknown in apiVersion V1`,
+		"apiVersion: networking.k8s.io/v1, Kind: Ingress": "a.yaml, which has no kind",
+
+		"apiVersion: networking.k8s.io/v1, kind: NetworkPolicy": "",
+		"apiVersion: serving.knative.dev/v1, kind: Service":     "",
+		"kind: Kustomization": "",
+	} {
+		r := &Reader{Budget: NewBudget(), Add: func(Object) error { return nil }}
+		err := r.ReadFile(strings.NewReader("{"+fields+", metadata: {name: a}}\n---\n{apiVersion: v1, kind: Config}"), "a.yaml", true)
+		if got := strings.Join(r.Unread, "; "); got != want || err != nil {
+			t.Errorf("%s: unread %q with the error %v, want %q", fields, got, err, want)
 		}
 	}
 }

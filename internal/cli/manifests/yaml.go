@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,10 @@ const (
 	maxYAMLValues = 3_000_000
 )
 
+// quotedInput matches a name from the input in the parser's error, as in "unknown anchor 'name' referenced". That may be
+// a password that starts with "*". The parser's other errors quote only the expected punctuation, as in "expected ':'".
+var quotedInput = regexp.MustCompile(`(unknown anchor) '.*'`)
+
 // yamlToJSON converts one YAML document. Unlike sigs.k8s.io/yaml, it limits its memory, never quotes the input in an
 // error, and keeps duplicate fields, so that the decoder of an object can report them by name.
 func (w *Walker) yamlToJSON(document []byte) ([]byte, error) {
@@ -35,10 +40,7 @@ func (w *Walker) yamlToJSON(document []byte) ([]byte, error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(document))
 	var root yaml.Node
 	if err := decoder.Decode(&root); err != nil {
-		// The parser quotes the input, which may be secret.
-		message, _, _ := strings.Cut(err.Error(), "'")
-		message, _, _ = strings.Cut(message, "`")
-		return nil, fmt.Errorf("is not valid YAML: %s", strings.TrimSpace(message))
+		return nil, fmt.Errorf("is not valid YAML: %s", quotedInput.ReplaceAllString(err.Error(), "$1"))
 	}
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("has unexpected content after the end of the YAML document")

@@ -97,6 +97,12 @@ func (p Problem) AsDifference() Problem {
 	return p
 }
 
+// AsTuning returns a copy with the effect Served, for a difference that leaves every request working as declared.
+func (p Problem) AsTuning() Problem {
+	p.Effect = Served
+	return p
+}
+
 // Cause returns the message and the value.
 func (p Problem) Cause() string {
 	if p.Value == "" {

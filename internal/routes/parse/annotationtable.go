@@ -110,6 +110,8 @@ type annotationGroup struct {
 	onlyIf func(value string, i *networkingv1.Ingress) bool
 	// harmlessIf selects the uses of a noticeable annotation that are ignorable.
 	harmlessIf func(value string, i *networkingv1.Ingress) bool
+	// isTuning marks a noticeable annotation without which requests still work as declared. Its site stays Served.
+	isTuning bool
 }
 
 // keys prefixes each of the space-separated names.

@@ -39,13 +39,18 @@ func referenceTables() string {
 	}{
 		{implemented, "## Implemented\n\nThese are read from Ingresses. On a Service, the source lists are unsupported and the others are ignored."},
 		{ignorable, "## Safe to ignore\n\nThese have no effect. If a row has a condition, all other uses are unsupported."},
-		{noticeable, "## Served differently\n\nThese have no effect either, but applications or their clients can notice that. A value that asks for what Holdfast does anyway is safe to ignore."},
+		{noticeable, "## Served differently\n\nThese have no effect either, but applications or their clients can notice that. A value that asks for what Holdfast does anyway is safe to ignore. The site is `Degraded`, unless the row says otherwise."},
 		{unsupported, "## Unsupported\n\nThese are common examples. Every key with [a checked prefix](#checked-prefixes) that is not listed above is unsupported too, unless [ingress-nginx does not define it](#keys-that-ingress-nginx-does-not-define)."},
 	} {
 		fmt.Fprintf(&out, "\n%s\n\n| Annotations | Notes |\n|---|---|\n", section.heading)
 		for _, group := range annotationTable {
 			if group.support == section.support {
-				fmt.Fprintf(&out, "| %s | %s |\n", formatByPrefix(group.keys), asSentence(group.description))
+				notes := asSentence(group.description)
+				if group.isTuning {
+					notes += " The site stays `Served`."
+				}
+
+				fmt.Fprintf(&out, "| %s | %s |\n", formatByPrefix(group.keys), notes)
 			}
 		}
 	}

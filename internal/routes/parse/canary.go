@@ -149,8 +149,8 @@ func headerPattern(value string) string {
 	return pattern
 }
 
-// Overridden lists the annotations of a canary whose values differ from those of its main Ingress, or returns "".
-func (d *Declaration) Overridden(main *Declaration) string {
+// Overridden returns a problem if annotations of a canary have other values than those of its main Ingress.
+func (d *Declaration) Overridden(main *Declaration) []model.Problem {
 	var differing []string
 	for key, value := range d.Meta.Annotations {
 		isTakenFromMain := hasVendorPrefix(key) && !slices.Contains(canaryKeys, key)
@@ -158,6 +158,21 @@ func (d *Declaration) Overridden(main *Declaration) string {
 			differing = append(differing, key)
 		}
 	}
+	if len(differing) == 0 {
+		return nil
+	}
+
 	slices.Sort(differing)
-	return formatKeys(differing)
+	p := model.NewProblem(d.At(AnnotationsField), model.ReasonAnnotationNotApplied,
+		"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, formatKeys(differing))
+	if !slices.ContainsFunc(differing, matters) {
+		p = p.AsTuning()
+	}
+	return []model.Problem{p}
+}
+
+// matters is false for an annotation without which any site is Served, whatever its value.
+func matters(key string) bool {
+	group := annotationsByKey[key]
+	return group == nil || !group.isTuning && (group.support != ignorable || group.onlyIf != nil)
 }

@@ -32,6 +32,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 
 	// 2. Parse the result.
 	p.annotations = parseAnnotations(merged.Annotations, source)
+	p.ignoreFittingBuffers(merged.Annotations, int(options.Limits.MaxHeaderBytes))
 	p.overruled = overruled
 	for _, t := range p.out.invalidTuning {
 		p.absent = append(p.absent, t.asAbsent())

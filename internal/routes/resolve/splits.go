@@ -111,9 +111,8 @@ func (r *resolver) attachCanary(d, newest *parse.Declaration, routes map[pathNam
 		paths = append(paths, path)
 	}
 
-	if main != nil && d.Overridden(main) != "" {
-		r.problems.Report(d.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
-			"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, d.Overridden(main))
+	if main != nil {
+		r.problems.Add(d.Overridden(main)...)
 	}
 	return paths
 }

@@ -66,7 +66,7 @@ func Parse(s *corev1.Secret) *Secret {
 	}
 	if err != nil {
 		// Do not include err, which may quote the Secret's content.
-		out.InvalidReason = "does not contain a valid certificate in tls.crt and a matching key in tls.key"
+		out.InvalidReason = describeMistake(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
 		if s.Type != corev1.SecretTypeTLS {
 			out.InvalidReason = fmt.Sprintf("is of type %s and %s", model.Quote(string(s.Type)), out.InvalidReason)
 		}

@@ -84,13 +84,12 @@ Outcomes:
     Message: 'host z.example: the rule has no paths and the Ingress has no defaultBackend'
     Reason: PathUnsupported
   State: Closed
-- From: Ingress b/d spec.tls[0]
-  Problems:
-  - Fix: create the Secret, correct its name, or set the fleet's spec.ingress.tls.defaultCertificate
-    Message: spec.tls[0] has no secretName, and no default certificate is configured
-    Reason: SecretNotFound
-  State: Differs
 - From: Ingress b/d spec.tls[0].hosts[z.example]
+  Problems:
+  - Fix: set secretName, or ask the operator to set spec.ingress.tls.defaultCertificate
+    Message: 'host z.example: spec.tls[0] has no secretName, and no default certificate
+      is configured'
+    Reason: SecretNotFound
   State: Differs
 - From: Ingress b/d metadata.annotations
   Problems:

@@ -211,17 +211,8 @@ func (r *run) watchedObjects(of *rendering) routes.Objects {
 // dependenciesOf returns the uses of each Service and Secret. An unset option has an entry without a name.
 func (r *run) dependenciesOf(objects routes.Objects, options *parse.Options) map[model.Object][]routes.Dependency {
 	ingresses := objects.Ingresses
-	defaultCertificate := routes.Dependency{Object: options.DefaultCertificate}
-	for _, i := range ingresses {
-		for _, entry := range i.Spec.TLS {
-			if entry.SecretName == "" {
-				defaultCertificate.Hosts = append(defaultCertificate.Hosts, entry.Hosts...)
-			}
-		}
-	}
-
 	slices.SortFunc(ingresses, parse.IngressesByAge)
-	ofOptions := []routes.Dependency{defaultCertificate, {Object: options.FallbackCertificate}, {Object: options.PublishService}}
+	ofOptions := []routes.Dependency{{Object: options.FallbackCertificate}, {Object: options.PublishService}}
 	uses := map[model.Object][]routes.Dependency{}
 	for _, d := range slices.Concat(routes.Dependencies(ingresses, options), r.gatewayDependencies(objects, options), ofOptions) {
 		uses[d.Object] = append(uses[d.Object], d)

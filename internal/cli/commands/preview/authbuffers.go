@@ -3,9 +3,8 @@ package preview
 import (
 	"cmp"
 	"fmt"
-	"strconv"
-	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
 )
 
@@ -17,7 +16,7 @@ const defaultReservedBytes = 8 << 10
 func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 	largest := 0
 	for _, i := range p.ingresses {
-		size := min(parseBufferSize(cmp.Or(annotation(i, "proxy-buffer-size"), globalSize)), policy.MaxResponseBytes)
+		size := min(parse.BufferSize(cmp.Or(annotation(i, "proxy-buffer-size"), globalSize)), policy.MaxResponseBytes)
 		usesGlobalAuth := hasGlobalAuth && annotation(i, "enable-global-auth") != "false"
 		asksServer := usesGlobalAuth || hasAnnotation(i, "auth-url")
 		fitsFleetLimit := size <= max(defaultReservedBytes, int(p.options.Limits.AuthResponseBytes))
@@ -32,15 +31,4 @@ func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 		largest = max(largest, size)
 		p.suggested["limits.authResponseBytes"] = largest
 	}
-}
-
-// parseBufferSize returns the bytes of a size such as 16k, or 0 if it is invalid.
-func parseBufferSize(value string) int {
-	value = strings.ToLower(strings.TrimSpace(value))
-	digits := strings.TrimRight(value, "km")
-	number, err := strconv.ParseInt(digits, 10, 32)
-	if err != nil {
-		return 0
-	}
-	return int(number) * map[string]int{"": 1, "k": 1 << 10, "m": 1 << 20}[value[len(digits):]]
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -46,13 +47,13 @@ func ReadFiles(f *source.Files) (*Input, error) {
 	return &r.in, nil
 }
 
-// mentionsPreviewedKind matches text such as kind: Ingress or "kind":"ServiceList".
-var mentionsPreviewedKind = regexp.MustCompile(`kind["']?\s*:\s*["']?(Ingress|IngressClass|Service|ConfigMap)(List)?\b`)
+// mentionsPreviewedKind matches text such as kind: Ingress or "kind":"ServiceList", even in the wrong case or without the colon.
+var mentionsPreviewedKind = regexp.MustCompile(`(?i)kind["']?[\s:]+["']?(Ingress|IngressClass|Service|ConfigMap)(List)?\b`)
 
 // addTyped adds an object to r.in if a preview needs its kind. An unusable object is listed in r.Unread.
 func (r *manifestReader) addTyped(manifest manifests.Object) error {
 	decode := r.decoderFor(manifest.APIVersion + " " + manifest.Kind)
-	if decode == nil && manifest.Kind != "Ingress" {
+	if decode == nil && !strings.EqualFold(manifest.Kind, "Ingress") {
 		return nil
 	}
 

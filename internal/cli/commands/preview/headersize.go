@@ -11,7 +11,7 @@ import (
 )
 
 // These are the default and the largest value of maxHeaderBytes in the Ingress library.
-const defaultHeaderBytes, largestHeaderBytes = 24 << 10, 256 << 10
+const defaultHeaderBytes, largestHeaderBytes = 24 << 10, parse.LargestHeaderBytes
 
 // headerSizeKeys are the keys of the ConfigMap with which ingress-nginx accepts larger headers.
 const headerSizeKeys = "client-header-buffer-size large-client-header-buffers http2-max-field-size http2-max-header-size proxy-buffer-size"
@@ -22,7 +22,7 @@ func headerSizeIn(c *corev1.ConfigMap, key string) int {
 	if len(words) == 0 || !slices.Contains(strings.Fields(headerSizeKeys), key) {
 		return 0
 	}
-	return parseBufferSize(words[len(words)-1])
+	return parse.BufferSize(words[len(words)-1])
 }
 
 // compareHeaderSizes reports where ingress-nginx accepts larger headers than the fleet. If the fleet's limit or the
@@ -51,10 +51,10 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 			continue
 		}
 
-		compare("proxy-buffer-size", parseBufferSize(i.Annotations[parse.AnnotationBufferSize]), p.resultOf(i).add)
+		compare("proxy-buffer-size", parse.BufferSize(i.Annotations[parse.AnnotationBufferSize]), p.resultOf(i).add)
 		for _, name := range []string{"server-snippet", "configuration-snippet"} {
 			for _, size := range parse.HeaderBufferSizes(annotation(i, name)) {
-				compare(name, parseBufferSize(size), p.resultOf(i).add)
+				compare(name, parse.BufferSize(size), p.resultOf(i).add)
 			}
 		}
 	}

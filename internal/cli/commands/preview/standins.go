@@ -46,8 +46,6 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 			continue
 		}
 
-		// If the real certificate does not cover an unlisted host, neither controller uses it for that host.
-		d.Hosts = append(d.Hosts, d.UnlistedHosts...)
 		needed[d.Object] = append(needed[d.Object], d)
 		result := p.results[d.User]
 		if result == nil || p.shows(result.Namespace) {

@@ -51,7 +51,7 @@ func Secret(uses []routes.Dependency, now time.Time) (*corev1.Secret, error) {
 
 	hosts := sets.New[string]()
 	for _, use := range uses {
-		hosts.Insert(use.Hosts...)
+		hosts.Insert(use.Hosts...).Insert(use.UnlistedHosts...)
 	}
 
 	template := &x509.Certificate{

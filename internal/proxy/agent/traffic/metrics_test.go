@@ -3,6 +3,7 @@ package traffic
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -175,4 +176,28 @@ func FuzzRecord(f *testing.F) {
 		NewMetrics(registry).record(lines)
 		gather(t, registry)
 	})
+}
+
+// A percentile can be as high as the upper bound of its bucket.
+func TestMetrics_BucketsAreCloseToEachLatency(t *testing.T) {
+	for _, milliseconds := range []int{30, 110, 1100, 3000, 5500, 11000, 26000} {
+		registry := prometheus.NewRegistry()
+		NewMetrics(registry).record(fmt.Sprintf("<6>200 -- 1000 %d shop_web_80|shop|site|web\n", 1000+milliseconds))
+		families, err := registry.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		bound := math.Inf(1)
+		for _, family := range families {
+			for _, bucket := range family.Metric[0].GetHistogram().GetBucket() {
+				if bucket.GetCumulativeCount() > 0 {
+					bound = min(bound, 1000*bucket.GetUpperBound())
+				}
+			}
+		}
+		if bound > 2.5*float64(milliseconds) {
+			t.Errorf("%d ms are counted as up to %v ms, want at most 2.5 times as much", milliseconds, bound)
+		}
+	}
 }
