@@ -408,14 +408,19 @@ func TestPreview_NamesSkippedFilesOfDirectory(t *testing.T) {
 }
 
 func TestPreview_NamesMisspelledIngresses(t *testing.T) {
+	const unrelated = "---\n{apiVersion: v1, kind: Config}\n---\n{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: a}}\n" +
+		"---\n{apiVersion: serving.knative.dev/v1, kind: Service, metadata: {name: a}}\n"
 	other := nginxIngress("a/b", "y.example/")
 	for content, want := range map[string]string{
 		strings.Replace(other, "Ingress,", "INGRESS,", 1):                           `kind "INGRESS" is unknown`,
+		strings.Replace(other, "Ingress,", "Ingres,", 1):                            `kind "Ingres" is unknown`,
+		strings.Replace(other, "kind:", "Kind:", 1):                                 "which has no kind",
+		"{apiVersion: V1, kind: Service, metadata: {name: web}}":                    "unknown in apiVersion V1",
 		"{apiVersion: extensions/v1beta1, kind: ingress, metadata: {name: b}}":      "its apiVersion is not",
 		"apiVersion: networking.k8s.io/v1\nkind Ingress\nmetadata: {name: hunter2}": "could not find expected ':'",
 	} {
 		dir := t.TempDir()
-		write(t, dir+"/a.yaml", plainIngress)
+		write(t, dir+"/a.yaml", plainIngress+unrelated)
 		write(t, dir+"/b.yaml", content)
 		if got, report := previewSummary(t, "", "-f", dir); got != "2 a=works" || !strings.Contains(report.NotChecked[0], want) {
 			t.Errorf("result = %q, not checked: %q, want %q", got, report.NotChecked, want)

@@ -62,11 +62,6 @@ func (r *Reader) ReadFile(content io.Reader, name string, isNamed bool) error {
 }
 
 func (r *Reader) addObject(o Object) error {
-	if cause := o.describeUnknownKind(); cause != "" {
-		r.Unread = append(r.Unread, o.Where+", "+cause)
-		return nil
-	}
-
 	err := errors.New("is not an object; render templates first")
 	if o.JSON[0] == '{' {
 		err = r.Add(o)

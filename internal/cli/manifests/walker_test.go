@@ -100,26 +100,6 @@ func TestWalker_RejectsInvalidYAML(t *testing.T) {
 	}
 }
 
-func TestReader_NamesUnknownKinds(t *testing.T) {
-	for fields, want := range map[string]string{
-		"apiVersion: networking.k8s.io/v1, kind: INGRESS": `a.yaml, whose kind "INGRESS" is unknown in apiVersion networking.k8s.io/v1`,
-		"apiVersion: networking.k8s.io/v1, kind: Ingres":  `a.yaml, whose kind "Ingres" is unknown in apiVersion networking.k8s.io/v1`,
-		"apiVersion: v1, kind: service":                   `a.yaml, whose kind "service" is unknown in apiVersion v1`,
-		"apiVersion: V1, kind: Secret":                    `a.yaml, whose kind "Secret" is unknown in apiVersion V1`,
-		"apiVersion: networking.k8s.io/v1, Kind: Ingress": "a.yaml, which has no kind",
-
-		"apiVersion: networking.k8s.io/v1, kind: NetworkPolicy": "",
-		"apiVersion: serving.knative.dev/v1, kind: Service":     "",
-		"kind: Kustomization": "",
-	} {
-		r := &Reader{Budget: NewBudget(), Add: func(Object) error { return nil }}
-		err := r.ReadFile(strings.NewReader("{"+fields+", metadata: {name: a}}\n---\n{apiVersion: v1, kind: Config}"), "a.yaml", true)
-		if got := strings.Join(r.Unread, "; "); got != want || err != nil {
-			t.Errorf("%s: unread %q with the error %v, want %q", fields, got, err, want)
-		}
-	}
-}
-
 func TestReader_RefusesMillionsOfValuesBeforeDecodingThem(t *testing.T) {
 	if effort.HasRaceDetector {
 		t.Skip("the race detector empties each sync.Pool, so allocations say nothing")

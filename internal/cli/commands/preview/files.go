@@ -52,6 +52,11 @@ var mentionsPreviewedKind = regexp.MustCompile(`(?i)kind["']?[\s:]+["']?(Ingress
 
 // addTyped adds an object to r.in if a preview needs its kind. An unusable object is listed in r.Unread.
 func (r *manifestReader) addTyped(manifest manifests.Object) error {
+	if cause := describeUnknownKind(manifest.TypeMeta, manifest.JSON); cause != "" {
+		r.Unread = append(r.Unread, manifest.Where+", "+cause)
+		return nil
+	}
+
 	decode := r.decoderFor(manifest.APIVersion + " " + manifest.Kind)
 	if decode == nil && !strings.EqualFold(manifest.Kind, "Ingress") {
 		return nil

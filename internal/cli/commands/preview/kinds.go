@@ -1,4 +1,4 @@
-package manifests
+package preview
 
 import (
 	"encoding/json"
@@ -8,24 +8,24 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 )
 
-// builtInTypes has the API versions of Kubernetes whose objects can affect routes.
+// builtInTypes has the API versions of Kubernetes that a preview reads.
 var builtInTypes = sync.OnceValue(func() *runtime.Scheme {
 	scheme := runtime.NewScheme()
-	builder := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, discoveryv1.AddToScheme, networkingv1.AddToScheme)
+	builder := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme)
 	utilruntime.Must(builder.AddToScheme(scheme))
 	return scheme
 })
 
 // describeUnknownKind returns "" unless an object has a name and one of the versions in builtInTypes, but no kind of that
 // version. For example, INGRESS or Ingres must not be mistaken for an unrelated kind.
-func (o Object) describeUnknownKind() string {
+func describeUnknownKind(o metav1.TypeMeta, document []byte) string {
 	isBuiltIn := func(apiVersion string) bool {
 		version, err := schema.ParseGroupVersion(strings.ToLower(apiVersion))
 		return err == nil && builtInTypes().IsVersionRegistered(version)
@@ -38,7 +38,7 @@ func (o Object) describeUnknownKind() string {
 		APIVersion string
 		Metadata   struct{ Name string }
 	}
-	_ = json.Unmarshal(o.JSON, &fields) // a field of another type counts as absent
+	_ = json.Unmarshal(document, &fields) // a field of another type counts as absent
 	switch {
 	case fields.Metadata.Name == "": // for example, a kubeconfig
 		return ""
