@@ -369,6 +369,20 @@ func TestFeed_ClaimsNothingWithoutVerifiedCheckpoint(t *testing.T) {
 	}
 }
 
+func TestFeed_ClaimsNothingWhileLeasesCannotBeRead(t *testing.T) {
+	run(t, "", func(w *world) {
+		o := w.store("edge", "1", w.apply("web/pay", "edge", office))
+		w.observe("edge", o)
+		o.Unconfirmed = true
+		w.observe("edge", o)
+		w.expect("", "pay edge Unknown Unknown NotVerified")
+
+		o.Unconfirmed = false
+		w.observe("edge", o)
+		w.expect("", "pay edge Served Restricted")
+	})
+}
+
 func TestFeed_HostileFleetHidesNothing(t *testing.T) {
 	run(t, "", func(w *world) {
 		honest := w.store("edge", "1", w.apply("shared/shop", "edge", ""), w.apply("web/pay", "edge", office))

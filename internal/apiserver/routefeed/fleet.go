@@ -1,6 +1,7 @@
 package routefeed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +93,7 @@ func (fl *fleet) currentLive() served.Live {
 	isIntended := func(d inventory.Damage) bool { return checkpoint.ViewName(d.Within) == o.Status.Checkpoint }
 	v := fl.checkpointToLoad()
 	unreadable := v == nil || v.Status.StoredName == fl.failedName
-	if fl.stale || unreadable || slices.ContainsFunc(o.Damage, isIntended) {
+	if fl.stale || o.Unconfirmed || unreadable || slices.ContainsFunc(o.Damage, isIntended) {
 		live.UnverifiedReason = "NotVerified"
 	}
 	if fl.content != nil {
@@ -153,9 +154,14 @@ func (f *Feed) refreshLive(fl *fleet) {
 		return
 	}
 
-	if fl.content != nil && !fl.content.SameEntries(fl.live, before.live) {
-		fl.computeEntries()
+	if fl.content != nil {
+		if !fl.content.SameEntries(fl.live, before.live) {
+			fl.computeEntries()
+		}
+
+		fl.content = fl.content.Advance(fl.live)
 	}
+
 	f.syncFleet(fl, &before)
 }
 
@@ -197,8 +203,12 @@ func (f *Feed) syncFleet(fl, before *fleet) {
 func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace string) {
 	stale := store.CheckFresh(namespace) != nil
 	for fl, v := range f.dueCheckpoints(namespace, stale) {
+		previous := f.readRunningCheckpoint(ctx, store, fl, v)
 		content, files, err := readCheckpoint(ctx, store, v, fl.files)
 		f.mu.Lock()
+		if err == nil {
+			content = content.Replacing(cmp.Or(fl.content, previous), fl.live)
+		}
 		if err == nil || errors.Is(err, served.ErrNoOutcomes) {
 			fl.loaded = v
 			fl.content = content
@@ -218,6 +228,29 @@ func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace strin
 		f.refreshContent(fl)
 		f.mu.Unlock()
 	}
+}
+
+// readRunningCheckpoint loads the checkpoint that outdated proxies still run, if v is the first checkpoint that this
+// process reads. Otherwise, or if that fails, it returns nil. A restart would else forget which changes those proxies lack.
+func (f *Feed) readRunningCheckpoint(ctx context.Context, store Store, fl *fleet, v *views.RetainedCheckpoint) *served.Checkpoint {
+	f.mu.Lock()
+	var running *views.RetainedCheckpoint
+	if fl.loaded == nil {
+		newestFirst := slices.Clone(fl.observed.Checkpoints)
+		slices.Reverse(newestFirst)
+		running = fl.live.RunningBefore(v, newestFirst)
+	}
+
+	f.mu.Unlock()
+	if running == nil {
+		return nil
+	}
+
+	content, _, err := readCheckpoint(ctx, store, running, nil)
+	if err != nil {
+		klog.FromContext(ctx).Info("Could not read the routes that outdated proxies serve", "checkpoint", klog.KObj(running), "err", err)
+	}
+	return content
 }
 
 // dueCheckpoints records whether a namespace is stale, and returns the checkpoints to read.

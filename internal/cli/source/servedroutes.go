@@ -74,12 +74,7 @@ func entriesOf(r *Report, intent *views.DeploymentIntent) ([]served.Entry, error
 		return nil, errors.New("there is no checkpoint")
 	}
 
-	files, err := readServedFiles(r, v)
-	if err != nil {
-		return nil, err
-	}
-
-	loaded, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
+	loaded, err := loadServed(r, v)
 	if err != nil {
 		return nil, err
 	}
@@ -91,11 +86,30 @@ func entriesOf(r *Report, intent *views.DeploymentIntent) ([]served.Entry, error
 		live.Report = cmp.Or(live.Report, &fleetstatus.LeaderReport{})
 	}
 
+	var runningErr error
+	if running := live.RunningBefore(v, r.CheckpointsOf(intent)); running != nil {
+		var previous *served.Checkpoint
+		previous, runningErr = loadServed(r, running)
+		loaded = loaded.Replacing(previous, live)
+	}
+
 	entries := live.MarkPending(loaded.Entries(live))
+	if runningErr != nil {
+		return entries, fmt.Errorf("some proxies still run an earlier configuration: %w", runningErr)
+	}
 	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
 		return entries, errors.New("the proxies may serve routes that no checkpoint has yet; if this lasts, run the status command")
 	}
 	return entries, checkDeploying(r, intent)
+}
+
+// loadServed evaluates one checkpoint.
+func loadServed(r *Report, v *views.RetainedCheckpoint) (*served.Checkpoint, error) {
+	files, err := readServedFiles(r, v)
+	if err != nil {
+		return nil, err
+	}
+	return served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
 }
 
 // readServedFiles returns the files of a checkpoint that served.Load needs, by path. They must all be verified.

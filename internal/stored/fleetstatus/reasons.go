@@ -92,7 +92,8 @@ const (
 	// difference. This is normal for a few seconds after the first or a very large change, and after every change in
 	// strict mode. Recovery never falls back to an older checkpoint.
 	ReasonNoCheckpoint checkpoint.Reason = "NoCheckpoint"
-	// ReasonStoreUnreadable means that the controller could not read the Leases, the checkpoints or their files.
+	// ReasonStoreUnreadable means that the controller could not read the Leases, the checkpoints or their files, or that
+	// the API server cannot read the Leases.
 	ReasonStoreUnreadable checkpoint.Reason = "StoreUnreadable"
 	// ReasonCheckpointDamaged means that the leader found the intended checkpoint, the HAProxyCfg that lists it, or the
 	// stored difference or its base modified or deleted.

@@ -308,7 +308,7 @@ func (n *Namespace) leadershipOf(template string) leadership {
 		}
 	}
 
-	l.Leases.Unreadable = unreadable(n.absence(KindLease, "", nil), "Leases")
+	l.Leases.Unreadable = n.unreadableLeases(&l.Leases)
 	return l
 }
 

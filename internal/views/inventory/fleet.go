@@ -110,9 +110,9 @@ func (p *proxies) view() *views.Proxies {
 	return v
 }
 
-// freshReport returns the leader's report, or nil if it is missing or too old.
+// freshReport returns the leader's report, or nil if it is missing or too old, or if the Leases are unconfirmed.
 func (in *leadership) freshReport() *fleetstatus.LeaderReport {
-	if !in.Leases.ReportExpired.IsZero() {
+	if !in.Leases.ReportExpired.IsZero() || in.Leases.Unconfirmed {
 		return nil
 	}
 	return in.Leases.Report
@@ -148,7 +148,7 @@ func (in *leadership) controller() views.ControllerProduct {
 func (in *leadership) unreported() fleetstatus.Verdict {
 	l := &in.Leases
 	switch {
-	case in.controller() == views.ControllerHAPTIC:
+	case in.controller() == views.ControllerHAPTIC && !l.Unconfirmed:
 		const message = "HAPTIC has stored no failure, but it does not report whether its changes are deployed in time"
 		return conditionUnknown(fleetstatus.ReasonNotReported, message, in.Template.Created)
 	case l.Unreadable != nil:
@@ -171,6 +171,8 @@ func (in *leadership) rendering() fleetstatus.Verdict {
 	case !l.Expired.IsZero():
 		message := fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName)
 		return conditionFalse(fleetstatus.ReasonNoLeader, message, l.Expired)
+	case l.Unconfirmed:
+		return in.unreported()
 	case in.controller() == views.ControllerHAPTIC:
 		return in.hapticRendering()
 	case in.lastLedByRecovery(), report == nil && l.Unreadable == nil && in.leaderless():
@@ -206,7 +208,7 @@ func (in *leadership) serving() fleetstatus.Verdict {
 	}
 
 	// Without a report, the pods can prove only a failure. HAPTIC's pod entries can also prove success.
-	confirmedByHAPTIC := serving.IsTrue() && in.controller() == views.ControllerHAPTIC
+	confirmedByHAPTIC := serving.IsTrue() && in.controller() == views.ControllerHAPTIC && !in.Leases.Unconfirmed
 	if serving.IsFalse() || confirmedByHAPTIC {
 		return serving
 	}
@@ -256,9 +258,9 @@ func (in *leadership) startObstacle() (_ fleetstatus.Verdict, found bool) {
 	return fleetstatus.Verdict{}, false
 }
 
-// leaderName returns the identity of the leader, or "" if no controller leads.
+// leaderName returns the identity of the leader, or "" if no controller is known to lead.
 func (in *leadership) leaderName() string {
-	if in.leaderless() {
+	if in.leaderless() || in.Leases.Unconfirmed {
 		return ""
 	}
 	if in.Template.Standalone {
@@ -332,7 +334,7 @@ func (in *leadership) startFrom(recoverable fleetstatus.Verdict) fleetstatus.Sou
 		fleetstatus.ReasonLoadFailed, fleetstatus.ReasonPodsCannotStart, fleetstatus.ReasonEndpointsUnavailable,
 	}, recoverable.Reason)
 	lacksCheckpoint := source == fleetstatus.SourceCheckpoint && !recoverable.IsTrue()
-	if in.leaderless() || preventsEveryStart || lacksCheckpoint {
+	if in.leaderless() || in.Leases.Unconfirmed || preventsEveryStart || lacksCheckpoint {
 		return ""
 	}
 	return source

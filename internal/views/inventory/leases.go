@@ -43,6 +43,14 @@ type Lease struct {
 	Recorded time.Time
 	// Report is the leader's report, or nil.
 	Report *fleetstatus.LeaderReport
+	// Unconfirmed means that no renewal has arrived in time, and that reading the Lease fails. It may or may not have expired.
+	Unconfirmed bool
+}
+
+func (l *Lease) asUnconfirmed() *Lease {
+	marked := *l
+	marked.Unconfirmed = true
+	return &marked
 }
 
 // Leases holds the data of a template's Leases.
@@ -50,7 +58,8 @@ type Leases struct {
 	// Unreadable is an Unknown verdict that says why Leases cannot be read, or nil if they can.
 	Unreadable                 *fleetstatus.Verdict
 	ElectionName, RetainedName string
-	// Lease combines the fields of the leader-election, retained-state and report Leases.
+	// Lease combines the fields of the leader-election, retained-state and report Leases. It is Unconfirmed if any
+	// Lease of the template is.
 	Lease
 	// ReportExpired is when the report became too old. It is zero while the report is fresh.
 	ReportExpired time.Time
@@ -81,10 +90,12 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	if r := stored[checkpoint.ReportLeaseName(t.Name)]; reportsOnTemplate(r) {
 		leases.Report = r.Report
 		leases.ReportExpired = r.Expired
+		leases.Unconfirmed = r.Unconfirmed
 	}
 	if r := stored[checkpoint.RecoveryLeaseName(t.Name)]; reportsOnTemplate(r) && r.Expired.IsZero() {
 		leases.RecoveryRehearsal = r.Report.Rehearsal
 		leases.RecoveryPin = r.Report.Pin
+		leases.Unconfirmed = leases.Unconfirmed || r.Unconfirmed
 	}
 
 	candidates := t.electionNames()
@@ -99,10 +110,20 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 			leases.Election = l.Election
 			leases.Acquired = l.Acquired
 			leases.Expired = l.Expired
+			leases.Unconfirmed = leases.Unconfirmed || l.Unconfirmed
 			break
 		}
 	}
 	return leases
+}
+
+// unreadableLeases returns an Unknown verdict if the Leases are no evidence of the fleet's current state, and otherwise nil.
+func (n *Namespace) unreadableLeases(l *Leases) *fleetstatus.Verdict {
+	if l.Unconfirmed {
+		const message = "holdfast-apiserver sees no renewal of the fleet's Leases, and cannot read them; check kube-apiserver and etcd"
+		return new(fleetstatus.Unknown(fleetstatus.ReasonStoreUnreadable, message))
+	}
+	return unreadable(n.absence(KindLease, "", nil), "Leases")
 }
 
 // LeaseNames returns the names of all Leases from which a template's views may be computed.
@@ -163,7 +184,7 @@ func (in *leadership) leaderRequirement(since time.Time) requirement {
 	verdict := conditionTrue("", "", since)
 	if failure := in.electionFailure(); failure.IsFalse() {
 		verdict = failure
-	} else if l := &in.Leases; !l.Expired.IsZero() && in.recoveryRehearsal() == nil {
+	} else if l := &in.Leases; !l.Expired.IsZero() && !l.Unconfirmed && in.recoveryRehearsal() == nil {
 		expiredAt := l.Expired.UTC().Format(time.RFC3339)
 		message := fmt.Sprintf("Lease %s expired at %s, and only a leader can start pods", l.ElectionName, expiredAt)
 		verdict = conditionFalse(fleetstatus.ReasonNoLeader, message, l.Expired)
@@ -205,7 +226,7 @@ func (in *leadership) lastLedByRecovery() bool {
 // nil otherwise. A success only applies to the checkpoint that it tested.
 func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
 	r := in.Leases.RecoveryRehearsal
-	if r == nil || !in.leaderless() {
+	if r == nil || !in.leaderless() || in.Leases.Unconfirmed {
 		return nil
 	}
 	if r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Value.Checksum {

@@ -208,6 +208,14 @@ func (n *Namespace) Put(o *Object) {
 	}
 }
 
+// MarkUnconfirmed records that a Lease was not renewed in time, and cannot be read. The next Put of the Lease replaces the mark.
+func (n *Namespace) MarkUnconfirmed(lease string) {
+	if l := n.leases[lease]; l != nil {
+		n.leases[lease] = l.asUnconfirmed()
+		n.markLease(lease)
+	}
+}
+
 // Remove removes an object that was deleted.
 func (n *Namespace) Remove(kind, name string) {
 	switch kind {

@@ -102,6 +102,13 @@ func (o *Object) Expired() *Object {
 	return &expired
 }
 
+// Unconfirmed returns a copy of the Lease that is marked as unconfirmed. It panics if o is not a Lease.
+func (o *Object) Unconfirmed() *Object {
+	unconfirmed := *o
+	unconfirmed.fact = o.fact.(*Lease).asUnconfirmed()
+	return &unconfirmed
+}
+
 // storedCheckpoint holds the data extracted from a checkpoint HAProxyCfg.
 type storedCheckpoint struct {
 	*checkpoint.CheckpointSummary

@@ -25,6 +25,10 @@ type Observation struct {
 	// Report is the leader's last report, even if it has expired. It may be nil.
 	Report        *fleetstatus.LeaderReport
 	ReportExpired bool
+	// Unconfirmed means that the Leases cannot be read, so everything here may be outdated.
+	Unconfirmed bool
+	// Pods says what the proxies run. It omits those of which nothing is known yet.
+	Pods []PodOutput
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
@@ -70,7 +74,8 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	}
 
 	t := n.templates[v.Name]
-	leases := leasesOf(t, n.leases)
+	in := n.leadershipOf(v.Name)
+	leases := &in.Leases
 	output, _ := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 	if output == nil {
 		output = &OrdinaryCfg{}
@@ -79,11 +84,13 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
 	o.Report = leases.Report
 	o.ReportExpired = !leases.ReportExpired.IsZero()
+	o.Unconfirmed = leases.Unconfirmed
+	o.Pods = in.podOutputs(output.Pods)
 	if leases.Report != nil {
 		o.Drift = leases.Report.Drift
 	}
 
-	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Value
+	intent := in.Intent.Value
 	o.Intent = intent
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
 	o.Changes = changesOf(intent.History, output.Pods)

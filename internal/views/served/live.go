@@ -27,6 +27,8 @@ type Live struct {
 	ReportExpired bool
 	// Proxies has the pods as they are now. It may be nil.
 	Proxies *views.Proxies
+	// Pods says which outputs the proxies run.
+	Pods []inventory.PodOutput
 	// Pinned is true while the template has a pin.
 	Pinned bool
 	// UnverifiedReason is a reason code if the caller cannot verify the checkpoint, and otherwise empty.
@@ -38,6 +40,7 @@ type Live struct {
 // LiveOf returns the state of an observed fleet.
 func LiveOf(o *inventory.Observation) Live {
 	live := Live{Intent: o.Intent, Proxies: o.Status.Proxies, Pinned: o.Status.Pin != nil, ReportExpired: o.ReportExpired}
+	live.Pods = o.Pods
 	if o.Report != nil {
 		// Prefer the DeploymentIntent's condition, which also turns False when the leader is gone.
 		live.Report = new(*o.Report)
@@ -68,7 +71,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 			appendProblem(s, dependenciesFrozen)
 		}
 	}
-	return entries
+	return c.markBehind(entries, &live)
 }
 
 // reportEmptyBackend marks s as Degraded if one of the entry's backends is among those without endpoints, and as
@@ -110,7 +113,8 @@ func (c *Checkpoint) SameEntries(a, b Live) bool {
 	sameAccess := c.findUnverifiedAccess(&a).equal(c.findUnverifiedAccess(&b))
 	sameFleetState := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned && a.Now.Equal(b.Now)
 	sameBackends := a.emptyBackends().Equal(b.emptyBackends()) && maps.Equal(a.connectionFailures(), b.connectionFailures())
-	return sameAccess && sameBackends && sameFleetState
+	sameRollouts := c.findBehind(&a).Equal(c.findBehind(&b))
+	return sameAccess && sameBackends && sameFleetState && sameRollouts
 }
 
 func (l Live) isBlocked() bool { return l.Report != nil && l.Report.Rendering.IsFalse() }
