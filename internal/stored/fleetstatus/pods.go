@@ -114,6 +114,9 @@ type Progress struct {
 	Endpoints EndpointState `json:"endpoints,omitempty"`
 	// Checksum identifies the output that the pod runs. It is empty if that is not known.
 	Checksum string `json:"checksum,omitempty"`
+	// LastChecksum is set only while Checksum is empty. It is the last one that a report had for the pod, so it tells
+	// which changes a frozen pod lacks even after the leader has changed.
+	LastChecksum string `json:"lastChecksum,omitempty"`
 	// Recovered means that the pod was started from a checkpoint and still runs it.
 	Recovered bool `json:"recovered,omitempty"`
 	// Error is the redacted error of the last attempt to apply an output, if that failed.

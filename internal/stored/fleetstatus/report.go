@@ -1,6 +1,7 @@
 package fleetstatus
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -167,6 +168,9 @@ func (r *LeaderReport) Follow(stored *LeaderReport, now time.Time) {
 		if now.Sub(r.Pods[i].AuthRestarted) > restartMemory {
 			r.Pods[i].AuthRestarted = time.Time{}
 		}
+		if r.Pods[i].Checksum == "" {
+			r.Pods[i].LastChecksum = stored.lastChecksumOf(r.Pods[i].UID)
+		}
 	}
 
 	for i := range r.Held {
@@ -178,6 +182,16 @@ func (r *LeaderReport) Follow(stored *LeaderReport, now time.Time) {
 	} else {
 		r.Rehearsal = r.Rehearsal.WithSinceFrom(stored.Rehearsal)
 	}
+}
+
+// lastChecksumOf returns the last known output of a pod, or "".
+func (r *LeaderReport) lastChecksumOf(uid string) string {
+	for i := range r.Pods {
+		if p := &r.Pods[i]; p.UID == uid {
+			return cmp.Or(p.Checksum, p.LastChecksum)
+		}
+	}
+	return ""
 }
 
 // heldSince returns the time since which r lists an input as held, or now if it does not list it.
@@ -288,7 +302,7 @@ func (r *LeaderReport) truncateTexts() {
 	truncateDetails(&r.Pin.Value, (*string)(&r.Pin.State), &r.Pin.Checkpoint, &r.Pin.Checksum)
 	for i := range r.Pods {
 		p := &r.Pods[i]
-		truncateDetails(&p.Name, &p.Checksum, &p.StartError, &p.Error)
+		truncateDetails(&p.Name, &p.Checksum, &p.LastChecksum, &p.StartError, &p.Error)
 	}
 
 	for i := range r.Held {

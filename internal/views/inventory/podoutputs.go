@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -14,7 +15,7 @@ type PodOutput struct {
 	Ready bool
 	// Checksums come from the leader's report and from the pod's entry in the ordinary HAProxyCfg. Either can be the
 	// newer one: the entry follows a change within seconds, but only the report is certain to be written. The list is
-	// empty if the leader has reported that it does not know the output.
+	// empty if no leader knows the output.
 	Checksums []string
 }
 
@@ -32,8 +33,9 @@ func (in *leadership) podOutputs(entries []checkpoint.PodEntry) (outputs []PodOu
 	for _, pod := range pods {
 		reported := withReportedProgress(pod, report)
 		output := PodOutput{UID: pod.UID, Ready: pod.Ready}
-		if reported.Checksum != "" && !in.wasIntendedAfterReport(reported.Checksum) {
-			output.Checksums = append(output.Checksums, reported.Checksum)
+		lastReported := cmp.Or(reported.Checksum, reported.LastChecksum)
+		if lastReported != "" && !in.wasIntendedAfterReport(lastReported) {
+			output.Checksums = append(output.Checksums, lastReported)
 		}
 
 		at := slices.IndexFunc(entries, func(e checkpoint.PodEntry) bool { return e.PodUID == pod.UID })
@@ -42,7 +44,7 @@ func (in *leadership) podOutputs(entries []checkpoint.PodEntry) (outputs []PodOu
 		}
 
 		isDoubted := reported.State != "" && reported.State != fleetstatus.PodCurrent
-		hasEvidence := len(output.Checksums) > 0 || reported.Checksum != "" || isDoubted
+		hasEvidence := len(output.Checksums) > 0 || lastReported != "" || isDoubted
 		if hasEvidence && !pod.Terminating {
 			outputs = append(outputs, output)
 		}
