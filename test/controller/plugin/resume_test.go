@@ -18,7 +18,7 @@ func TestResume_PreviewNamesIngressThatStaysRefused(t *testing.T) {
 			s.Within(0, "news has the host", func(f Files) bool { return f.Routes("blog.example/", "news") })
 		})
 
-		ExpectPreview(t, s.PreviewResume(), "were served before the pin or are new (1):\n  * Ingress news/web: HostTaken")
+		ExpectPreview(t, s.PreviewResume(), "stay refused after you resume (1):\n  * Ingress news/web: HostTaken")
 		s.Resume()
 		s.Within(0, "blog has the host", func(f Files) bool { return f.Routes("blog.example/", "blog") })
 	})

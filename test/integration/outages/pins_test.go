@@ -182,7 +182,7 @@ func rollbackWithHeldTypo(s *scenario) (repair func()) {
 		defer stopWatching()
 		out, err := s.plugin("resume", "--yes")
 		must(s.t, err)
-		if !containsAll(out, "held or deployed", "* Ingress "+tenant+"/"+shop.name+": ", "* Ingress "+bystander+"/"+blog.name+": ") {
+		if !containsAll(out, "Edits with a mistake", "* Ingress "+tenant+"/"+shop.name+": ", "* Ingress "+bystander+"/"+blog.name+": ") {
 			s.t.Error("the preview does not list both typos")
 		}
 

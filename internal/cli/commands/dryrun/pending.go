@@ -79,14 +79,13 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 
 	deployed := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
 	refused := pending.refusals(nil, render.ServedObjects{Table: contents.Of(r.served, nil), Deployed: deployed})
-	r.report.Warn("no room; the changes of these objects are held", describeRefusals(refused)...)
+	r.report.Warn("the namespace or the fleet is full, so the changes of these objects are held", describeRefusals(refused)...)
 	r.warnOfRefusals(pending)
 	r.warnOfGate(pending)
 
 	mistakes := r.mistakenEdits(pending)
 	var text strings.Builder
-	compare.WriteSection(&text,
-		"Edits with a mistake, which are held or deployed (the changes and the removal check below assume that they are deployed)", mistakes, 0)
+	compare.WriteSection(&text, "Edits with a mistake (correct them first; the rest of this preview assumes that they are deployed)", mistakes, 0)
 	_, err = io.WriteString(out, r.report.WithReminder(text.String()+r.report.text()))
 	return err
 }
@@ -112,8 +111,8 @@ func (r *run) mistakenEdits(pending *rendering) (lines []string) {
 
 	if len(undone) > 0 {
 		slices.Sort(undone)
-		r.report.assume("The pinned checkpoint has no stored inputs, so a mistake in one of these Ingresses takes it offline. "+
-			"Check them before you resume: %s.", textutil.List(undone, maxListed))
+		r.report.assume("The pinned checkpoint has no stored inputs, so Holdfast has no working version of the Ingresses that you rolled back. "+
+			"If one has a mistake, resuming can take its site offline. Check them first: %s.", textutil.List(undone, maxListed))
 	}
 
 	for _, p := range pending.Problems {
@@ -133,7 +132,7 @@ func (r *run) warnOfRefusals(pending *rendering) {
 		isRefused := p.Effect == model.Taken || existed && p.Effect >= model.Closed
 		isKnown := was.Closed || slices.ContainsFunc(was.Problems, func(old routes.StoredProblem) bool { return old.Reason == string(p.Reason) })
 		if isRefused && !isKnown && r.report.Objects[p.Object] == nil {
-			r.report.Warn("objects that stay refused, and were served before the pin or are new", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
+			r.report.Warn("these objects stay refused after you resume", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
 		}
 	}
 }
@@ -175,9 +174,9 @@ func (r *run) warnOfGate(pending *rendering) {
 	if excess == nil {
 		return
 	}
-	kind := "the removal check will refuse this, and block all changes until you restore the routes or set the override that status then shows"
+	kind := "the removal check will refuse this, and block all changes; restore the routes, or set the override that kubectl retained status will show"
 	if !r.rolledBack {
-		kind = "many removals, which the removal check allows only if edited or deleted objects cause them"
+		kind = "many routes or TLS names disappear; the removal check refuses that unless their objects were edited or deleted"
 	}
 	r.report.Warn(kind, excess.Message)
 }
