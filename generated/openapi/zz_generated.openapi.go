@@ -2330,7 +2330,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is a machine-readable code that explains the state. It is empty if the state is Recoverable, Superseded or Pending. The condition with the same reason has the details.",
+							Description: "reason is a machine-readable code that explains the state. It is empty if the state is Recoverable, Superseded or Pending. The condition with the same reason has the details. A Superseded checkpoint has the reason FleetRecoverable while recovery would rebuild its successor from it.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

@@ -13,6 +13,9 @@ const (
 	// ReasonDeltaStored means that a replacement pod would start, although the intended configuration has no checkpoint
 	// yet. It would be rebuilt from an earlier checkpoint and a stored difference.
 	ReasonDeltaStored checkpoint.Reason = "DeltaStored"
+	// ReasonFleetRecoverable means that a checkpoint is Superseded, but the fleet is still recoverable. The intended
+	// configuration has no checkpoint yet, and would be rebuilt from this one and a stored difference.
+	ReasonFleetRecoverable checkpoint.Reason = "FleetRecoverable"
 	// ReasonScaledToZero means that the template is Ready without proxies, because none are desired.
 	ReasonScaledToZero checkpoint.Reason = "ScaledToZero"
 	// ReasonProgressing means that a new leader is taking over, or that the template's current generation is still

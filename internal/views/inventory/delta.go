@@ -35,6 +35,34 @@ func (n *Namespace) AwaitsCheckpoint(template string) bool {
 	return n.intents[template].awaitsCheckpoint
 }
 
+// keepsFleetRecoverable reports whether a Superseded checkpoint is the parent from which a recovery would rebuild the
+// intended output. Its row says so, because no row is Recoverable until that output has a checkpoint of its own.
+func (n *Namespace) keepsFleetRecoverable(l *leadership, v *views.RetainedCheckpoint) bool {
+	if v.Status.State != views.CheckpointSuperseded || v.Status.Checksum != l.Intent.Value.Origin.Parent.Checksum {
+		return false
+	}
+
+	in := n.intentInputOf(l, v)
+	d := in.neededDelta()
+	return d != nil && d.Parent == v && in.recoverable(in.intendedCheckpoint()).IsTrue()
+}
+
+// updateDeltaBase evaluates the parent of a template's delta again if the result of keepsFleetRecoverable has changed.
+// That result also depends on the time and on other checkpoints, whose changes do not mark the parent as stale.
+func (n *Namespace) updateDeltaBase(template string, setCheckpoint func(*Evaluation) *views.RetainedCheckpoint) {
+	if n.intentOf(template).Origin.Delta == "" {
+		return
+	}
+
+	l := n.leadershipOf(template)
+	for name := range n.checkpointsByTemplate[template] {
+		v := n.checkpoints[name].view
+		if v != nil && n.keepsFleetRecoverable(&l, v) != (v.Status.Reason == string(fleetstatus.ReasonFleetRecoverable)) {
+			n.updateCheckpoint(name, setCheckpoint)
+		}
+	}
+}
+
 // neededDelta returns nil unless the intent has a signed delta with a promoted parent, and no checkpoint of its own.
 func (in *intentInput) neededDelta() *Delta {
 	intent := &in.Intent.Value

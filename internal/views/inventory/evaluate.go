@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -57,6 +58,9 @@ type Evaluation struct {
 // a checkpoint written by HAPTIC changes, the template's other checkpoints are evaluated again,
 // because HAPTIC loads either all of them or none.
 //
+// A checkpoint that becomes the intended one is evaluated before the others, so that a watch shows it before its
+// predecessor steps back.
+//
 // setCheckpoint returns the complete view that the inventory should keep. setIntent receives a nil
 // view if the template does not exist.
 func (n *Namespace) Update(
@@ -65,16 +69,41 @@ func (n *Namespace) Update(
 	for len(n.staleCheckpoints) > 0 {
 		stale := n.staleCheckpoints
 		n.staleCheckpoints = sets.Set[string]{}
-		for name := range stale {
+		for _, name := range n.intendedFirst(stale) {
 			n.updateCheckpoint(name, setCheckpoint)
 		}
 	}
 
 	for name := range n.staleTemplates {
+		n.updateDeltaBase(name, setCheckpoint)
 		setIntent(name, n.intent(name))
 	}
 
 	clear(n.staleTemplates)
+}
+
+// intendedFirst returns the names of checkpoints, beginning with those that have the checksum of their template's intent.
+func (n *Namespace) intendedFirst(names sets.Set[string]) []string {
+	var intended, others []string
+	for name := range names {
+		if entry := n.checkpoints[name]; entry != nil && entry.Checksum == n.intentOf(entry.templateName).Checksum {
+			intended = append(intended, name)
+		} else {
+			others = append(others, name)
+		}
+	}
+	return append(intended, others...)
+}
+
+// intentOf returns the effective intent of a template, or the zero value.
+func (n *Namespace) intentOf(template string) fencing.Intent {
+	t := n.templates[template]
+	if t == nil {
+		return fencing.Intent{}
+	}
+
+	leases := leasesOf(t, n.leases)
+	return fencing.Effective(leases.Election, leases.Retained, t.UID).Value
 }
 
 // updateCheckpoint evaluates one checkpoint, and marks the views that depend on its verdict as stale.
@@ -140,6 +169,9 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	result.Verdict = in.Verdict
 	result.View = in.view()
 	result.View.Status.Certificates = v.certificates
+	if n.keepsFleetRecoverable(&in.leadership, result.View) {
+		result.View.Status.Reason = string(fleetstatus.ReasonFleetRecoverable)
+	}
 	if entry.view != nil {
 		keepTransitionTimes(result.View.Status.Conditions, entry.view.Status.Conditions, n.now)
 	}
@@ -319,26 +351,9 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 		return nil
 	}
 
-	in := intentInput{leadership: n.leadershipOf(name), Now: n.now}
-	in.CheckpointsUnreadable = unreadable(n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil), "checkpoints")
-	for storedName := range n.checkpointsByTemplate[name] {
-		v := n.checkpoints[storedName].view
-		if v == nil {
-			continue
-		}
-
-		in.CheckpointsUnreadable = nil // this one has been read
-		// The intent is evaluated at every event, so pass on only the checkpoints that are promoted or intended.
-		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Value.Checksum {
-			in.Checkpoints = append(in.Checkpoints, v)
-		}
-	}
-
-	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
+	in := n.intentInputOf(new(n.leadershipOf(name)), nil)
 	published, set := n.published(t)
 	in.Published = published
-	in.Output, _ = n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
-	in.DeltaProblem = n.deltaProblems[name]
 	v := in.view()
 	v.Status.Published = set
 	v.Status.Certificates = fleetCertificates(in.Checkpoints, v.Status.Checkpoint)
@@ -357,6 +372,33 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 
 	n.intents[name] = entry
 	return v
+}
+
+// intentInputOf collects the input of a template's DeploymentIntent, except for Published. newer may be nil. Otherwise
+// it replaces the last view of its checkpoint.
+func (n *Namespace) intentInputOf(l *leadership, newer *views.RetainedCheckpoint) *intentInput {
+	t := l.Template
+	in := &intentInput{leadership: *l, Now: n.now, DeltaProblem: n.deltaProblems[t.Name]}
+	in.Output, _ = n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
+	in.CheckpointsUnreadable = unreadable(n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(t.Name), nil), "checkpoints")
+	for storedName := range n.checkpointsByTemplate[t.Name] {
+		v := n.checkpoints[storedName].view
+		if newer != nil && newer.Status.StoredName == storedName {
+			v = newer
+		}
+		if v == nil {
+			continue
+		}
+
+		in.CheckpointsUnreadable = nil // this one has been read
+		// The intent is evaluated at every event, so pass on only the checkpoints that are promoted or intended.
+		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Value.Checksum {
+			in.Checkpoints = append(in.Checkpoints, v)
+		}
+	}
+
+	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
+	return in
 }
 
 // ChecksumRequest asks the caller to compute a checkpoint's content checksum. That checksum covers

@@ -87,6 +87,7 @@ type RetainedCheckpointStatus struct {
 	State CheckpointState `json:"state"`
 	// reason is a machine-readable code that explains the state. It is empty if the state is
 	// Recoverable, Superseded or Pending. The condition with the same reason has the details.
+	// A Superseded checkpoint has the reason FleetRecoverable while recovery would rebuild its successor from it.
 	// +optional
 	Reason string `json:"reason,omitempty"`
 	// verified is the status of the Verified condition, for field selectors: True, False or Unknown.
