@@ -13,6 +13,9 @@ const (
 	// ReasonDeltaStored means that a replacement pod would start, although the intended configuration has no checkpoint
 	// yet. It would be rebuilt from an earlier checkpoint and a stored difference.
 	ReasonDeltaStored checkpoint.Reason = "DeltaStored"
+	// ReasonFleetRecoverable means that a checkpoint is Superseded, but the fleet is still recoverable. The intended
+	// configuration has no checkpoint yet, and would be rebuilt from this one and a stored difference.
+	ReasonFleetRecoverable checkpoint.Reason = "FleetRecoverable"
 	// ReasonScaledToZero means that the template is Ready without proxies, because none are desired.
 	ReasonScaledToZero checkpoint.Reason = "ScaledToZero"
 	// ReasonProgressing means that a new leader is taking over, or that the template's current generation is still
@@ -92,7 +95,8 @@ const (
 	// difference. This is normal for a few seconds after the first or a very large change, and after every change in
 	// strict mode. Recovery never falls back to an older checkpoint.
 	ReasonNoCheckpoint checkpoint.Reason = "NoCheckpoint"
-	// ReasonStoreUnreadable means that the controller could not read the Leases, the checkpoints or their files.
+	// ReasonStoreUnreadable means that the controller could not read the Leases, the checkpoints or their files, or that
+	// the API server cannot read the Leases.
 	ReasonStoreUnreadable checkpoint.Reason = "StoreUnreadable"
 	// ReasonCheckpointDamaged means that the leader found the intended checkpoint, the HAProxyCfg that lists it, or the
 	// stored difference or its base modified or deleted.
