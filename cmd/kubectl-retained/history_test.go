@@ -56,7 +56,7 @@ func TestHistory_Weakened(t *testing.T) {
 	l.append(55, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{
 		Time: metav1.NewTime(minute(55)), Namespace: "web", Weakened: []views.WeakenedRoute{{Name: "pay", Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened"}},
 	}})
-	l.expect("history --weakened", 0, "Ingress web/pay (author unknown): SourcesWidened Restricted (AllowList) -> Public")
+	l.expect("history --weakened", 0, "Ingress web/pay (client unknown): SourcesWidened Restricted (AllowList) -> Public")
 	l.expect("history --weakened", 0, "Gap")
 	l.expect("history --weakened --until 2025-03-01T12:36:00Z --since 2025-03-01T12:00:00Z", 0, "No change records")
 	l.expect("history --verify --key KEY --head "+l.head(), 0, "access:1:")

@@ -2126,7 +2126,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "causes lists the objects that changed together with the configuration.",
+							Description: "causes lists the objects that changed together with the configuration. A Weakened record omits those in weakened.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3501,7 +3501,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref common.ReferenceCallbac
 					},
 					"after": {
 						SchemaProps: spec.SchemaProps{
-							Description: "after is the new access, in the same form.",
+							Description: "after is the new access, in the same form. If both are equal, it also says what has changed.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3509,7 +3509,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref common.ReferenceCallbac
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved, BackendVerificationRemoved, PathTooLong, AuthenticationRemoved or AuthenticationChanged.",
+							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved, BackendVerificationRemoved, BackendVerificationChanged, PathTooLong, AuthenticationRemoved or AuthenticationChanged.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3517,7 +3517,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref common.ReferenceCallbac
 					},
 					"fieldManager": {
 						SchemaProps: spec.SchemaProps{
-							Description: "fieldManager is the name that the author of the edit gave itself. It is absent if the author is unknown.",
+							Description: "fieldManager is the name that the client of the edit gave itself. It is not authenticated, and is absent if it is unknown.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

@@ -34,7 +34,26 @@ rules:
   - group: networking.k8s.io
     resources: [ingresses, ingressclasses]
   - group: ""
-    resources: [services, configmaps]
+    resources: [services, configmaps, namespaces]
+  - group: gateway.networking.k8s.io
+    resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants, backendtlspolicies]
+  # The policies of other implementations close the routes that they target. Deleting one, or its CRD, opens them.
+  - group: alb.networking.azure.io
+    resources: [frontendtlspolicies, webapplicationfirewallpolicy]
+  - group: extensions.istio.io
+    resources: [wasmplugins]
+  - group: gateway.envoyproxy.io
+    resources: [clienttrafficpolicies, envoyextensionpolicies, securitypolicies]
+  - group: gateway.kgateway.dev
+    resources: [listenerpolicies, trafficpolicies]
+  - group: gateway.nginx.org
+    resources: [wafpolicies]
+  - group: networking.gke.io
+    resources: [gcpbackendpolicies]
+  - group: security.istio.io
+    resources: [authorizationpolicies, requestauthentications]
+  - group: apiextensions.k8s.io
+    resources: [customresourcedefinitions]
 # The ways to reach HAProxy's sockets through the Kubernetes API.
 - level: Metadata
   resources:

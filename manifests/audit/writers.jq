@@ -5,7 +5,7 @@
 #
 # These are the successful writes to the record's objects, and the sessions in its pod, during the
 # 120 seconds before the record. Change that with --argjson window SECONDS. The output is
-# tab-separated, newest first.
+# tab-separated, newest first. The exit code is 2 if nobody is found.
 
 def seconds: .[:19] + "Z" | fromdate;
 
@@ -28,10 +28,23 @@ def targets($object):
   and (.name // $object.name) == $object.name
   and ($object.namespace // .namespace) == .namespace;
 
-$record[0].status as $status
+# A Weakened record has names such as "shop" and "httproute:shop". The name "*" stands for the template's defaults.
+def weakened($status):
+  $status.reported.weakened[]?
+  | (.name | split(":")) as $parts
+  | if .name == "*" then {kind: "HAProxyTemplateConfig", namespace: $status.link.namespace, name: $status.template.name}
+    else {
+      kind: (if $parts[1] then $parts[0] | rtrimstr("route") | ascii_upcase + "Route" else "Ingress" end),
+      namespace: $status.reported.namespace,
+      name: $parts[-1]
+    } end;
+
+def fail: "\(.)\n" | halt_error(2);
+
+($record[0].status // ("The record has no status. Pass one ChangeRecord, and not a list." | fail)) as $status
 | ($status.time | seconds) as $to
 | (([$to, ($status.reported.time // empty | seconds)] | min) - ($ARGS.named.window // 120)) as $from
-| [$status.reported.causes[]?, ($status.object // empty | .namespace //= $status.link.namespace)] as $objects
+| [$status.reported.causes[]?, weakened($status), ($status.object // empty | .namespace //= $status.link.namespace)] as $objects
 | [
     inputs
     | select(.objectRef and .responseStatus and .responseStatus.code < 300 and modifies)
@@ -46,4 +59,10 @@ $record[0].status as $status
         "\($object.kind) \([$object.namespace // empty, $object.name] | join("/"))"
       ]
   ]
-| "TIME\tUSER\tAS\tVERB\tOBJECT", (unique | reverse[] | .[0] |= .[:19] + "Z" | @tsv)
+| if $objects == [] then "The record names no object, so it has no writers." | fail
+  elif . == [] then
+    "Found no write to the record's objects from \($from | todate) to \($to | todate). Check that the log covers this period"
+    + " on every kube-apiserver, and that its policy has the rules of policy.yaml. Search further back with --argjson window SECONDS."
+    | fail
+  else "TIME\tUSER\tAS\tVERB\tOBJECT", (unique | reverse[] | .[0] |= .[:19] + "Z" | @tsv)
+  end

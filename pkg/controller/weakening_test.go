@@ -43,7 +43,7 @@ func TestIntent_ListsWeakenings(t *testing.T) {
 			got = append(got, w.Objects)
 		}
 		want := [][]fencing.WeakenedObject{
-			{{Name: "admin", Before: "Restricted (AllowList)", After: "Restricted (AllowList)", Reason: "SourcesWidened", FieldManager: "helm"}},
+			{{Name: "admin", Before: "Restricted (AllowList)", After: "Restricted (AllowList), for more addresses", Reason: "SourcesWidened", FieldManager: "helm"}},
 			{{Name: "admin", Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened"}},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {

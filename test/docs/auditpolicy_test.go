@@ -3,6 +3,7 @@ package docs
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -24,6 +25,10 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	auditlog "k8s.io/apiserver/plugin/pkg/audit/log"
 	"k8s.io/client-go/kubernetes/scheme"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	library "github.com/holdfast-project/holdfast/library/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // auditedHandler returns kube-apiserver's audit, impersonation and authorization filters, configured
@@ -143,21 +148,119 @@ func TestAuditPolicy_QueryListsWritersOfARecord(t *testing.T) {
 		ctx := request.WithUser(t.Context(), &user.DefaultInfo{Name: r.user})
 		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, r.method, r.path, nil))
 	}
-	for offset, want := range map[time.Duration]string{0: "USER eve bob alice", time.Hour: "USER", -time.Hour: "USER"} {
-		record := `[{"status": {"time": "` + time.Now().Add(offset).UTC().Format(time.RFC3339Nano) + `", "link": {"namespace": "edge"},
-			"object": {"kind": "Pod", "name": "proxy-0"}, "reported": {"causes": [{"kind": "Ingress", "namespace": "web", "name": "pay"}]}}}]`
-		query := exec.CommandContext(t.Context(), "jq", "-nr", "--argjson", "record", record, "-f", "../../manifests/audit/writers.jq")
-		query.Stdin = bytes.NewReader(log.Bytes())
-		out, err := query.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		var users []string
-		for line := range strings.Lines(string(out)) {
-			users = append(users, strings.Fields(line)[1])
-		}
-		if got := strings.Join(users, " "); got != want {
+	for offset, want := range map[time.Duration]string{0: "USER eve bob alice", time.Hour: "", -time.Hour: ""} {
+		status := `"object": {"kind": "Pod", "name": "proxy-0"}, "reported": {"causes": [{"kind": "Ingress", "namespace": "web", "name": "pay"}]}`
+		if got := writersOf(t, &log, time.Now().Add(offset), status); got != want {
 			t.Errorf("users for a record in %s = %q, want %q", offset, got, want)
+		}
+	}
+}
+
+// writersOf runs the documented query for a record, and returns the column of the users. It must fail with 2 if that is empty.
+func writersOf(t *testing.T, log *bytes.Buffer, at time.Time, status string) string {
+	t.Helper()
+	dir := t.TempDir()
+	record := `{"status": {"time": "` + at.UTC().Format(time.RFC3339Nano) + `", "link": {"namespace": "edge"}, "template": {"name": "edge"}, ` + status + `}}`
+	for name, content := range map[string][]byte{"record.json": []byte(record), "audit.log": log.Bytes()} {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	documented := Find(t, UnderHeading("audit-a-fleet.md", "Who made a change?"))[1].Text
+	args := strings.Fields(strings.NewReplacer("record.json", dir+"/record.json", "audit.log", dir+"/audit.log").Replace(documented))
+	var message strings.Builder
+	query := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	query.Dir = "../.."
+	query.Stderr = &message
+	out, err := query.Output()
+
+	wantCode := 0
+	if len(out) == 0 {
+		wantCode = 2
+	}
+	if query.ProcessState.ExitCode() != wantCode || (message.Len() > 0) != (wantCode == 2) {
+		t.Fatalf("%s: error %v and message %q, want the exit code %d", documented, err, &message, wantCode)
+	}
+
+	var users []string
+	for line := range strings.Lines(string(out)) {
+		users = append(users, strings.Fields(line)[1])
+	}
+	return strings.Join(users, " ")
+}
+
+func TestAuditPolicy_QueryFindsWhoWeakenedAccess(t *testing.T) {
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip("jq not found; run make deps")
+	}
+
+	const gatewayAPI = "/apis/gateway.networking.k8s.io/v1/namespaces/web/"
+	var log bytes.Buffer
+	handler := auditedHandler(t, &log)
+	for name, path := range map[string]string{
+		"ingress":   "/apis/networking.k8s.io/v1/namespaces/web/ingresses/pay",
+		"http":      gatewayAPI + "httproutes/pay",
+		"grpc":      gatewayAPI + "grpcroutes/pay",
+		"tls":       gatewayAPI + "tlsroutes/pay",
+		"gateway":   gatewayAPI + "gateways/public",
+		"policy":    gatewayAPI + "backendtlspolicies/pay",
+		"namespace": "/api/v1/namespaces/web",
+		"operator":  "/apis/haproxy-haptic.org/v1alpha1/namespaces/edge/haproxytemplateconfigs/edge",
+		"stranger":  "/apis/networking.k8s.io/v1/namespaces/other/ingresses/pay",
+	} {
+		ctx := request.WithUser(t.Context(), &user.DefaultInfo{Name: name})
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPatch, path, nil))
+	}
+
+	const unedited = `"namespace": "web", "weakened": [{"name": "unedited"}]`
+	for want, reported := range map[string]string{
+		"USER ingress":   `"namespace": "web", "weakened": [{"name": "pay"}]`,
+		"USER http":      `"namespace": "web", "weakened": [{"name": "httproute:pay"}]`,
+		"USER grpc":      `"namespace": "web", "weakened": [{"name": "grpcroute:pay"}]`,
+		"USER tls":       `"namespace": "web", "weakened": [{"name": "tlsroute:pay"}]`,
+		"USER operator":  `"namespace": "*", "weakened": [{"name": "*"}]`,
+		"USER gateway":   unedited + `, "causes": [{"kind": "Gateway", "namespace": "web", "name": "public"}]`,
+		"USER policy":    unedited + `, "causes": [{"kind": "BackendTLSPolicy", "namespace": "web", "name": "pay"}]`,
+		"USER namespace": unedited + `, "causes": [{"kind": "Namespace", "name": "web"}]`,
+		"":               unedited,
+	} {
+		if got := writersOf(t, &log, time.Now(), `"reported": {`+reported+`}`); got != want {
+			t.Errorf("%s: users = %q, want %q", reported, got, want)
+		}
+	}
+
+	if got := writersOf(t, &log, time.Now(), `"type": "Health"`); got != "" {
+		t.Errorf("users for a record without objects = %q, want none", got)
+	}
+}
+
+func TestAuditPolicy_RecordsWritesToEveryWatchedResource(t *testing.T) {
+	var spec v1alpha1.HAProxyTemplateConfigSpec
+	if err := json.Unmarshal([]byte(`{"ingress": {"gatewayAPI": {}}}`), &spec); err != nil {
+		t.Fatal(err)
+	}
+
+	expanded, err := library.Expand(&spec, "edge")
+	if err != nil || len(expanded.WatchedResources) < len(model.InputKinds) {
+		t.Fatalf("expanding the template: %v", err)
+	}
+
+	var log bytes.Buffer
+	handler := auditedHandler(t, &log)
+	ctx := request.WithUser(t.Context(), &user.DefaultInfo{Name: "alice"})
+	for _, watched := range expanded.WatchedResources {
+		path := "/apis/" + watched.APIVersion + "/" + watched.Resources + "/name"
+		if watched.APIVersion == "v1" {
+			path = strings.Replace(path, "/apis/", "/api/", 1)
+		}
+
+		for _, method := range []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
+			log.Reset()
+			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, method, path, nil))
+			if log.Len() == 0 {
+				t.Errorf("manifests/audit/policy.yaml does not record %s %s", method, path)
+			}
 		}
 	}
 }

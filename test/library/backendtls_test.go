@@ -401,22 +401,26 @@ func TestBackendTLS_LosingVerificationIsAWeakening(t *testing.T) {
 	policy := tlsPolicyYAML("web", "web", byConfigMap)
 	verified := policy + caYAML("ca", certificates.NewAuthority(t, "ca").PEM)
 	rotated := policy + caYAML("ca", certificates.NewAuthority(t, "next").PEM)
-	const lost = ": httproute:site BackendVerificationRemoved"
+	renamed := strings.Replace(verified, podName, "other.internal", 1)
+	const lost, changed = ": httproute:site BackendVerificationRemoved", ": httproute:site BackendVerificationChanged"
 
 	renderStep := gatewayRenderer(t)
 	for name, tc := range map[string]struct {
 		steps []string
 		want  string
 	}{
-		"added and rotated":      {[]string{route, route + verified, route + rotated, ""}, ""},
-		"CA returns":             {[]string{route + verified, route + policy, route + verified}, ""},
-		"deleted":                {[]string{route + verified, route}, "step 1" + lost},
-		"deleted after its CA":   {[]string{route + verified, route + policy, route}, "step 2" + lost},
-		"replaced by an Ingress": {[]string{route + verified, accessYAML("site", verifiedHost, "/", "proxy-body-size: 1m") + verified}, "step 1" + lost},
-		"weighted and rotated":   {[]string{split, split + verified, split + policy, split + rotated}, ""},
-		"weighted and deleted":   {[]string{split + verified, split}, "step 1" + lost},
-		"weighted, after its CA": {[]string{split + verified, split + policy, split}, "step 2" + lost},
-		"second Service":         {[]string{route + verified, split + verified}, "step 1" + lost},
+		"added and rotated":           {[]string{route, route + verified, route + rotated, ""}, "step 2" + changed},
+		"other hostname":              {[]string{route + verified, route + renamed}, "step 1" + changed},
+		"returns with another CA":     {[]string{route + verified, "", route + rotated}, "step 2" + changed},
+		"moved to a verified Service": {[]string{route + verified, strings.ReplaceAll(route+rotated, "name: web", "name: next")}, ""},
+		"CA returns":                  {[]string{route + verified, route + policy, route + verified}, ""},
+		"deleted":                     {[]string{route + verified, route}, "step 1" + lost},
+		"deleted after its CA":        {[]string{route + verified, route + policy, route}, "step 2" + lost},
+		"replaced by an Ingress":      {[]string{route + verified, accessYAML("site", verifiedHost, "/", "proxy-body-size: 1m") + verified}, "step 1" + lost},
+		"weighted and rotated":        {[]string{split, split + verified, split + policy, split + rotated}, "step 3" + changed},
+		"weighted and deleted":        {[]string{split + verified, split}, "step 1" + lost},
+		"weighted, after its CA":      {[]string{split + verified, split + policy, split}, "step 2" + lost},
+		"second Service":              {[]string{route + verified, split + verified}, "step 1" + lost},
 	} {
 		var outputs []rows.Maps
 		for _, objects := range tc.steps {

@@ -60,15 +60,27 @@ func namedServiceYAML(name string) string {
 	return strings.ReplaceAll(loginYAML("shop", 80), "login", name)
 }
 
-// weakeningsOf compares consecutive outputs. Without sameLeader, each comparison stands alone, as for a new leader,
-// a rollback and diff -f.
-func weakeningsOf(outputs []rows.Maps, sameLeader bool) (found []string) {
-	var removed []access.Removed
+// weakeningsOf compares consecutive outputs. Without sameLeader, each comparison stands alone, as for diff -f.
+//
+// With sameLeader, it also compares them with a new leader for each output, and adds that result if it differs.
+func weakeningsOf(outputs []rows.Maps, sameLeader bool) []string {
+	if !sameLeader {
+		return weakeningsWith(outputs, func(access.Memory) access.Memory { return access.Memory{} })
+	}
+
+	found := weakeningsWith(outputs, func(m access.Memory) access.Memory { return m })
+	inherited := weakeningsWith(outputs, func(m access.Memory) access.Memory { return access.ReadMemory(m.Text) })
+	if !slices.Equal(found, inherited) {
+		found = append(found, fmt.Sprintf("but new leaders find %q", inherited))
+	}
+	return found
+}
+
+func weakeningsWith(outputs []rows.Maps, passOn func(access.Memory) access.Memory) (found []string) {
+	var memory access.Memory
 	for at := 1; at < len(outputs); at++ {
-		d := access.Compare(outputs[at-1], outputs[at], removed)
-		if sameLeader {
-			removed = d.Removed
-		}
+		d := access.Compare(outputs[at-1], outputs[at], memory.Removed)
+		memory = passOn(memory.With(d.Removed))
 		for _, w := range d.Weakened {
 			found = append(found, fmt.Sprintf("step %d: %s %s", at, w.Subject().RowName(), w.Reason))
 		}
@@ -165,18 +177,21 @@ func TestWeakenings_OpeningsCannotHide(t *testing.T) {
 		want        string
 		needsMemory bool
 	}{
-		"challenge directory":       {steps: []string{office, office + beside(directory)}, want: "step 1: app SourcesWidened"},
-		"path below a challenge":    {steps: []string{office, office + beside(directory+"t/x")}, want: "step 1: app SourcesWidened"},
-		"expression as a challenge": {steps: []string{office, office + beside(directory+"t(.*)")}, want: "step 1: app SourcesWidened"},
-		"challenge as a decoy":      {steps: []string{office + beside(someChallenge), office + public}, want: "step 1: app ServiceExposed"},
-		"redirect as a decoy":       {steps: []string{office, office + second("permanent-redirect: 'https://a.example'"), office + public}, want: "step 2: app ServiceExposed"},
-		"text as a decoy":           {steps: []string{office, office + second(hideSemicolons(inLocation("return 200 ok;"))), office + public}, want: "step 1: app ServiceExposed"},
-		"renamed host":              {steps: []string{office, moved(fromOffice)}},
-		"renamed and opened":        {steps: []string{office, moved(unprotected)}, want: "step 1: app SourcesWidened"},
-		"renamed and widened":       {steps: []string{office, toNext(moved(fromOffice + "/31"))}, want: "step 1: app SourcesWidened"},
-		"second protected host":     {steps: []string{office, office + second(fromOffice+"/31")}},
-		"second public host":        {steps: []string{office, office + public}, want: "step 1: app ServiceExposed"},
-		"Service was public":        {steps: []string{office + public, accessYAML("new", "new.example", "/", unprotected) + public}},
+		"challenge directory":          {steps: []string{office, office + beside(directory)}, want: "step 1: app SourcesWidened"},
+		"path below a challenge":       {steps: []string{office, office + beside(directory+"t/x")}, want: "step 1: app SourcesWidened"},
+		"expression as a challenge":    {steps: []string{office, office + beside(directory+"t(.*)")}, want: "step 1: app SourcesWidened"},
+		"challenge as a decoy":         {steps: []string{office + beside(someChallenge), office + public}, want: "step 1: app ServiceExposed"},
+		"redirect as a decoy":          {steps: []string{office, office + second("permanent-redirect: 'https://a.example'"), office + public}, want: "step 2: app ServiceExposed"},
+		"text as a decoy":              {steps: []string{office, office + second(hideSemicolons(inLocation("return 200 ok;"))), office + public}, want: "step 1: app ServiceExposed"},
+		"renamed host":                 {steps: []string{office, moved(fromOffice)}},
+		"renamed and opened":           {steps: []string{office, moved(unprotected)}, want: "step 1: app SourcesWidened"},
+		"renamed and widened":          {steps: []string{office, toNext(moved(fromOffice + "/31"))}, want: "step 1: app SourcesWidened"},
+		"returns open":                 {steps: []string{office, "", app(unprotected)}, want: "step 2: app SourcesWidened", needsMemory: true},
+		"returns open on another host": {steps: []string{office, "", moved(unprotected)}, want: "step 2: app SourcesWidened", needsMemory: true},
+		"returns on another host":      {steps: []string{office, "", moved(fromOffice)}},
+		"second protected host":        {steps: []string{office, office + second(fromOffice+"/31")}},
+		"second public host":           {steps: []string{office, office + public}, want: "step 1: app ServiceExposed"},
+		"Service was public":           {steps: []string{office + public, accessYAML("new", "new.example", "/", unprotected) + public}},
 		"canary of a public route": {
 			steps: []string{toNext(office) + public, toNext(office) + withSplit(public, 1)}, want: "step 1: app ServiceExposed",
 		},

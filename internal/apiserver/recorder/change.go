@@ -120,16 +120,20 @@ func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 		OmittedCauses: int32(min(max(0, in.OmittedCauses+len(in.Causes)-len(listed(in.Causes))), math.MaxInt32)),
 	}
 	for _, cause := range listed(in.Causes) {
-		c.Reported.Causes = append(c.Reported.Causes, views.ChangedObject{
-			Kind: clean(cause.Kind), Namespace: clean(cause.Namespace), Name: clean(cause.Name),
-			ResourceVersion: clean(cause.ResourceVersion), FieldManager: clean(cause.FieldManager), Deleted: cause.Deleted,
-		})
+		c.Reported.Causes = append(c.Reported.Causes, changedObject(cause))
 	}
 
 	if isRollback(c.Reported) {
 		c.Summary = "rollback: " + c.Summary
 	}
 	return c
+}
+
+func changedObject(cause fencing.ChangeCause) views.ChangedObject {
+	return views.ChangedObject{
+		Kind: clean(cause.Kind), Namespace: clean(cause.Namespace), Name: clean(cause.Name),
+		ResourceVersion: clean(cause.ResourceVersion), FieldManager: clean(cause.FieldManager), Deleted: cause.Deleted,
+	}
 }
 
 func isRollback(r *views.ReportedChange) bool {

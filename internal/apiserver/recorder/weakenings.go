@@ -3,6 +3,7 @@ package recorder
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -137,7 +138,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 	t.pending.Reported = reported
 }
 
-// mergeWeakening adds an entry's objects to a pending record, and marks the record as Incomplete if details are lost.
+// mergeWeakening adds an entry's objects and causes to a pending record, and marks the record as Incomplete if details are lost.
 // hasEarlierEntry is false for a new record.
 func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, hasEarlierEntry bool) {
 	reported.Number = int64(entry.Number)
@@ -159,6 +160,19 @@ func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, ha
 			reported.Weakened = listed(append(reported.Weakened, next))
 		}
 	}
+
+	omitted := int(reported.OmittedCauses) + min(max(0, entry.OmittedCauses), math.MaxInt32)
+	for _, cause := range entry.Causes {
+		switch next := changedObject(cause); {
+		case slices.Contains(reported.Causes, next):
+		case len(reported.Causes) < fencing.MaxChangeNames:
+			reported.Causes = append(reported.Causes, next)
+		default:
+			omitted++
+		}
+	}
+
+	reported.OmittedCauses = int32(min(omitted, math.MaxInt32))
 }
 
 // noteDropped creates or extends the pending Gap record for weakenings that have no record.

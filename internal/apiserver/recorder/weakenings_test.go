@@ -118,3 +118,15 @@ func TestWeakened_EndlessLossesAreBoundedAndAnnounceTheirDelay(t *testing.T) {
 		}
 	}
 }
+
+func TestWeakened_MergedRecordListsEachCauseOnce(t *testing.T) {
+	var reported views.ReportedChange
+	for i := range fencing.MaxChangeNames + 1 {
+		causes := []fencing.ChangeCause{{Kind: "Gateway", Name: "public"}, {Kind: "Secret", Name: fmt.Sprint(i)}}
+		mergeWeakening(&reported, &fencing.Weakening{Objects: []fencing.WeakenedObject{{Name: "web"}}, Causes: causes}, i > 0)
+	}
+
+	if len(reported.Causes) != fencing.MaxChangeNames || reported.Causes[0].Kind != "Gateway" || reported.OmittedCauses != 2 {
+		t.Errorf("got %+v, want the Gateway, nine Secrets and two omitted causes", reported)
+	}
+}

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	unknownAuthor = "author unknown"
+	unknownClient = "client unknown"
 	// reportingDelay is the normal maximum between the controller's time for a change and the API server's.
 	// It allows for the controller's time being rounded to whole seconds.
 	reportingDelay = 3 * time.Second
@@ -93,19 +93,19 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord,
 	}
 
 	for _, w := range r.Weakened {
-		lines.add("", fmt.Sprintf("%s (%s): %s", model.ParseRowName(r.Namespace, w.Name), cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
+		lines.add("", fmt.Sprintf("%s (%s): %s", model.ParseRowName(r.Namespace, w.Name), cmp.Or(w.FieldManager, unknownClient), w.Reason))
 		lines.add("", w.Before+" -> "+w.After)
 	}
 
 	causes := r.Causes
 	if IsResume(s, earlier) {
-		lines.add("cause: ", "resume after a rollback ("+unknownAuthor+")")
+		lines.add("cause: ", "resume after a rollback ("+unknownClient+")")
 		causes = causes[1:] // a new release stays
 	}
 
 	for _, cause := range causes {
 		if cause.Kind != fencing.KindRelease {
-			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+			cause.FieldManager = cmp.Or(cause.FieldManager, unknownClient)
 		}
 		if cause.Kind == fencing.KindPinned {
 			lines.add("cause: ", "rollback to "+names.Describe(s.Checksum))

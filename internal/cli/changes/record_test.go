@@ -13,7 +13,7 @@ func TestRecordDetails_RollbackAndResume(t *testing.T) {
 	template := []views.ChangedObject{{Kind: v1alpha1.KindTemplateConfig, Name: "web"}}
 	rollback := []views.ChangedObject{{Kind: fencing.KindPinned, Name: "web-1"}, template[0]}
 	upgrade := []views.ChangedObject{template[0], {Kind: fencing.KindRelease, Name: "v2"}}
-	const edit = "HAProxyTemplateConfig web (author unknown)"
+	const edit = "HAProxyTemplateConfig web (client unknown)"
 	deployed := func(r views.ReportedChange) *views.ChangeRecord {
 		return &views.ChangeRecord{Status: views.ChangeRecordStatus{Change: views.Change{Type: views.ChangeDeployed, Checksum: "0123456789abcdef", Reported: &r}}}
 	}
@@ -24,8 +24,8 @@ func TestRecordDetails_RollbackAndResume(t *testing.T) {
 	}{
 		"rollback":                           {template, rollback, false, "rollback to checksum 01234567"},
 		"second rollback":                    {rollback, rollback, true, "rollback to checksum 01234567"},
-		"resume":                             {rollback, template, true, "resume after a rollback (author unknown)"},
-		"resume after an upgrade":            {rollback, upgrade, true, "resume after a rollback (author unknown)"},
+		"resume":                             {rollback, template, true, "resume after a rollback (client unknown)"},
+		"resume after an upgrade":            {rollback, upgrade, true, "resume after a rollback (client unknown)"},
 		"release that resumes":               {rollback, upgrade, true, "Release v2"},
 		"edit after a resume without effect": {rollback, template, false, edit},
 		"edit under a new leader":            {template, template, true, edit},

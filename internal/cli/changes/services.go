@@ -102,13 +102,13 @@ func (l *Log) ServiceEdits(since, until time.Time, services sets.Set[model.Objec
 		if s.Condition != nil && s.Condition.Type == record.ConditionPinned {
 			wasPinned = inPeriod || s.Condition.Status == metav1.ConditionTrue
 		}
-		if !inPeriod || s.Reported == nil {
+		if !inPeriod || s.Type != views.ChangeDeployed || s.Reported == nil {
 			continue
 		}
 
 		for _, cause := range s.Reported.Causes {
 			if services.Has(ObjectOf(cause)) {
-				cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+				cause.FieldManager = cmp.Or(cause.FieldManager, unknownClient)
 				edits = append(edits, fmt.Sprint(display.FormatTime(s.Time.Time), " ", describeObject(&cause)))
 			}
 		}

@@ -36,6 +36,7 @@ func (l Level) String() string {
 var clientModes = []string{"", "optional_no_ca", "optional", "on"}
 
 // Access is the effective access of a route. It shares no memory with the output.
+// If a comparison reads a field of the earlier route, storedAccess must have it too.
 type Access struct {
 	// Object declares the route. Its namespace is empty if there is no route, and its name also for the operator's default backend.
 	model.Object
@@ -59,22 +60,24 @@ type Access struct {
 	suspended bool
 	// isRefusal is true if the request goes to another route, which refuses it because Object protects it.
 	isRefusal bool
+	// isExempt is true if the operator lets the route skip the fleet's default protections.
+	isExempt bool
 	// awaitsBackend is true if it is suspended until its Service exists or is granted.
 	awaitsBackend         bool
 	httpsOnly, allowsHTTP bool
-	// servicePort is a result of rows.Route.ServicePort. verifiesBackend is true if the certificates of its pods are verified.
-	servicePort     string
-	verifiesBackend bool
+	// servicePort is a result of rows.Route.ServicePort. verificationID is empty unless the certificates of its pods are verified.
+	servicePort, verificationID string
 	// listedNetworks is the size of the allow and deny lists. It estimates the cost of a comparison.
 	listedNetworks int
 	audience
 	// trustedProxies are the networks whose X-Forwarded-For header is trusted, so they can claim any address.
 	trustedProxies networks
-	// loginMethods has a digest for each authentication method.
+	// loginMethods has the annotation and a digest of each authentication method.
 	loginMethods      []string
 	oneMethodSuffices bool
 	// clientCertStrictness is an index of clientModes.
-	clientCertStrictness    int
+	clientCertStrictness int
+	// clientCA and clientSubject are digests.
 	clientCA, clientSubject string
 }
 
@@ -105,11 +108,12 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a.revision = strings.Clone(route.Revision())
 	a.suspended = route.IsSuspended()
 	a.isRefusal = route.IsRefusal()
+	a.isExempt = route.IsExempt()
 	a.awaitsBackend = route.AwaitsBackend()
 	a.httpsOnly = c.HTTPSOnly
 	a.allowsHTTP = c.AllowHTTP
 	a.servicePort = strings.Clone(route.ServicePort())
-	a.verifiesBackend = rows.IsVerified(route.Backend)
+	a.verificationID = strings.Clone(rows.VerificationID(route.Backend))
 	passing := clientsPassingLists(&c, defaults)
 	a.audience = audienceOf(&c, passing, defaults)
 	hasBackend := route.Backend != "" && route.Backend != rows.NoRoute
@@ -124,7 +128,9 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a.trustedProxies = union(c.Proxies)
 	a.clientCertStrictness = slices.Index(clientModes, c.ClientMode)
 	a.clientCA = strings.Clone(c.ClientCA)
-	a.clientSubject = strings.Clone(c.ClientSubject)
+	if c.ClientSubject != "" {
+		a.clientSubject = model.Digest(c.ClientSubject)
+	}
 
 	a.Redirects = rows.RespondsItself(route.Backend)
 	if p.External != nil {
@@ -196,14 +202,17 @@ func targetOf(e *policy.External, host string) policy.Target {
 	return cmp.Or(e.Targets[host], e.Targets[policy.AllHosts])
 }
 
+// methodSeparator follows the name of the annotation in a result of methodsOf.
+const methodSeparator = "="
+
 // methodsOf returns a digest of the settings that decide each method's verdict.
 func methodsOf(p *policy.Policy, host string) (methods []string) {
 	if p.Basic != nil {
-		methods = append(methods, model.Digest(p.Basic.File))
+		methods = append(methods, "auth-secret"+methodSeparator+model.Digest(p.Basic.File))
 	}
 	if e := p.External; e != nil {
 		target := targetOf(e, host)
-		methods = append(methods,
+		methods = append(methods, "auth-url"+methodSeparator+
 			model.Digest(fmt.Sprintf("%v %q %q %q %q %q", target, e.Host, e.Path, e.Query, e.Method, e.RequestHeaders)))
 	}
 	return methods

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
@@ -32,6 +33,8 @@ type Weakening struct {
 	Reason        string
 	// ByDefaults means that the fleet's defaults have changed, and that the protections of the object have not.
 	ByDefaults bool
+	// OverridesDefaults means that the object is new, and that Before is the access that the fleet's defaults would give it.
+	OverridesDefaults bool
 }
 
 // Subject returns the object that had the protection. For the defaults, its namespace and name are "*".
@@ -54,22 +57,30 @@ type Removed struct {
 	routes []possibleRoute
 	// longer has the paths below path that had routes of their own, to which access did not apply.
 	longer []string
+	// isForgotten marks a result of forgottenHost.
+	isForgotten bool
 }
 
-func (r Removed) isPath() bool { return r.object == model.Object{} }
+func (r Removed) isPath() bool { return len(r.routes) > 0 }
+
+// isOnlyRedirect reports whether a path was public, and had only a redirect to HTTPS to lose.
+func (r Removed) isOnlyRedirect() bool {
+	return r.isPath() && r.routes[len(r.routes)-1].redirectsToHTTPS && !r.access.isProtected()
+}
 
 // Difference is the result of Compare.
 type Difference struct {
 	// Weakened is sorted by the namespace of Subject, and then has the most open results first.
 	Weakened []Weakening
 	// Removed must be passed to the next comparison, which then detects an object that is recreated or reopened with less protection.
+	// See Memory.
 	Removed []Removed
 	// Changed has the objects whose access may be weaker or stronger. It is nil if that is unknown, because the newer output
 	// is not from the Ingress library.
 	Changed sets.Set[model.Object]
-	// Skipped are the namespaces whose comparison exceeded maxSteps.
+	// Skipped are the namespaces whose comparison exceeded maxSteps, or that serve a host again whose protections are forgotten.
 	Skipped []string
-	// Incomplete means that nothing was compared, although one of the outputs is from the Ingress library.
+	// Incomplete means that nothing was compared, although one of the outputs is from the Ingress library, or that a Memory was lost.
 	Incomplete bool
 }
 
@@ -77,6 +88,9 @@ type Difference struct {
 type comparison struct {
 	Difference
 	before, after *Table
+	// defaults is the result of after.defaultAccess.
+	defaults *Access
+	trust    trustComparison
 	// compared has the results of compareRoutes.
 	compared map[[2]*Access]bool
 	// lostEncryption has the pairs that compareEncryption has reported, and owners the results of ownerOf.
@@ -108,7 +122,17 @@ func newComparison(before, after *Table) *comparison {
 // of single ACME challenges.
 //
 // Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal prefixes do.
+// Every change of a CA file counts as a new CA.
 func Compare(before, after rows.Maps, removed []Removed) Difference {
+	return compare(before, after, removed, trustComparison{})
+}
+
+// CompareOutputs is like Compare, but reads the CA files. A change that trusts no further certificate is then no weakening.
+func CompareOutputs(before, after *checkpoint.Output, removed []Removed) Difference {
+	return compare(before.Plan.Maps, after.Plan.Maps, removed, trustComparison{before: before, after: after, widened: map[[2]string]bool{}})
+}
+
+func compare(before, after rows.Maps, removed []Removed, trust trustComparison) Difference {
 	if !after.AreOfLibrary() {
 		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
 	}
@@ -126,6 +150,9 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	}
 
 	c := newComparison(from.withoutChallenges(from.sites), to.withoutChallenges(to.sites))
+	c.trust = trust
+	c.defaults = to.defaultAccess()
+	forgotten, removed := sliceutil.Partition(removed, func(r Removed) bool { return r.isForgotten })
 
 	// 1. Compare the paths in removed with the routes that serve them now.
 	for _, r := range removed {
@@ -141,17 +168,18 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	c.compareBothWays(from, to, changed)
 
 	// 3. Compare the most open route of each object (see objectsOf), which finds a route that was both moved and weakened.
+	// A new object is compared with the fleet's defaults.
 	c.compareExposure(changed, removed)
 
 	// 4. The steps above assume that HAProxy finds the right row. A key that is too long can give its object the requests of any host.
 	for _, o := range after.ObjectsWithLongKeys() {
 		c.Weakened = append(c.Weakened, Weakening{
-			Before: &Access{Object: o, Level: None}, After: &Access{Object: o, Level: Public}, Reason: "PathTooLong",
+			Before: &Access{Object: o, Level: None}, After: &Access{Object: o, Level: Public}, Reason: reasonPathTooLong,
 		})
 	}
 
 	c.Weakened = withoutRepeatedRefusals(c.Weakened)
-	c.Removed = limitRemoved(c.Removed)
+	c.Removed = append(c.compareForgotten(forgotten, changed), limitRemoved(c.Removed)...)
 	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
 		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
 	})
@@ -304,6 +332,7 @@ func (c *comparison) compareRemoved(r Removed) {
 		after = after[:len(after)-1] // an expression has taken the path over
 	}
 
+	r.routes = withConditionsOf(after, r.routes)
 	unmatched := map[string]bool{}
 	for _, earlier := range r.routes[:len(r.routes)-1] {
 		unmatched[earlier.pattern] = true
@@ -368,7 +397,7 @@ func (c *comparison) compareSuccessors(earlier Removed, successors []possibleRou
 			return
 		}
 
-		hadSomethingToLose := wasProtected || taken.requiresHTTPS() || taken.passesThrough() || taken.verification.isUsed
+		hadSomethingToLose := wasProtected || taken.requiresHTTPS() || taken.passesThrough() || taken.verification.isUsed()
 		isStillRefused := earlier.access.isRefusal && next.isRefusal
 		mayBeWeaker := hadSomethingToLose && !next.redirectsToHTTPS && !isStillRefused
 		if mayBeWeaker && !unmatched[next.pattern] && c.mayTake(next, earlier.routes) {
@@ -385,7 +414,7 @@ func (c *comparison) compareSuccessors(earlier Removed, successors []possibleRou
 			if c.compareVerification(taken, next) {
 				isWeakened = true
 			}
-			if taken.verification.isUsed && next.verification.isPending {
+			if taken.verification.isUsed() && next.verification.isPending {
 				isUndecided = true
 			}
 		}
@@ -414,10 +443,11 @@ func (c *comparison) compareRoutes(before, after *Access) bool {
 	pair := [2]*Access{before, after}
 	if _, known := c.compared[pair]; !known {
 		c.takeSteps(before.listedNetworks + after.listedNetworks)
-		reason := before.weakeningReason(after)
+		earlier := c.withEqualTrust(before, after)
+		reason := earlier.weakeningReason(after)
 		c.compared[pair] = reason != ""
 		if reason != "" {
-			c.report(before, after, reason)
+			c.report(earlier, after, reason)
 		}
 	}
 	return c.compared[pair]
@@ -476,7 +506,7 @@ func swapCase(r rune) rune {
 // limitRemoved keeps the newest entries that fit into maxRemoved and maxAllRemoved.
 func limitRemoved(all []Removed) (kept []Removed) {
 	// Most sites have a redirect to HTTPS, so those are forgotten first.
-	redirects, others := sliceutil.Partition(all, func(r Removed) bool { return r.isPath() && r.routes[len(r.routes)-1].redirectsToHTTPS })
+	redirects, others := sliceutil.Partition(all, Removed.isOnlyRedirect)
 	counts := map[string]int{}
 	for _, r := range slices.Backward(append(redirects, others...)) {
 		counts[r.access.Namespace]++

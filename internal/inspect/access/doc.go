@@ -11,7 +11,8 @@
 //
 // Suppose that a tenant deletes the protected path /admin, and later adds it or /admin/users without a password. To
 // record that loss, the leader remembers the protections of about 100 removed or closed paths per namespace, and of
-// about 1,000 in total. This information is lost when the leader changes or the fleet is pinned.
+// about 1,000 in total. The intent passes those of about 100 objects on to the next leader, and only the hosts of a few
+// hundred more. See Memory.
 //
 // The comparison has a work limit for each namespace, and another for all namespaces together. If five namespaces
 // exceed their own limits in one output, the leader may skip other namespaces too.
@@ -19,16 +20,14 @@
 // # Limitations
 //
 //   - The first output after the template or its retained-state Lease was recreated has no Weakened record.
-//   - An edit of a route that waits for its Secret can go unrecorded if the leader changes or the fleet is pinned
-//     before the route is served again.
+//   - A new Ingress can replace the fleet's default client CA with its own, and a default authentication that cannot be
+//     enforced at that time, without a record.
 //   - Routes with a fixed response, such as a snippet's "return 200", are compared only path by path. An edit that
 //     moves such a route to another host and removes its protection can go unrecorded.
 //   - A path counts as a route to its Service even if a "return 200" snippet responds to all its requests. Holdfast
 //     records the exposure of the Service when the path is added, and not when the snippet is removed.
 //   - Adding a public path for a single ACME challenge causes no record, even if the path leads to a protected Service
 //     that responds on every path. The ACCESS column does reflect that path.
-//   - If an edit of a Gateway opens routes, the Weakened record has no author. The Deployed record names the Gateway
-//     and its writer.
 //   - Any custom template makes access Unknown, even an unchanged result of "kubectl retained expand". With
 //     spec.ingress, requestRules are trusted, and set the field snippets of the ServedRoute.
 package access

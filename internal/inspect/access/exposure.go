@@ -48,30 +48,39 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 		reported[result{object: w.After.Object, level: w.After.Level}] = true
 	}
 
-	for _, baseline := range baselinesOf(before, removed) {
+	baselines := baselinesOf(before, removed)
+	for _, baseline := range baselines {
 		earlier := baseline.access
 		current := after[baseline.object]
-		if !earlier.isProtected() || slices.Contains(c.Skipped, earlier.Namespace) {
+		if slices.Contains(c.Skipped, earlier.Namespace) {
 			continue
 		}
 
 		isUnserved := current == nil || current.Level == None
 		if isUnserved {
-			// A route of the Gateway API that has left the output may only be detached from its listeners.
-			_, isRoute := model.GatewayKind(baseline.object.Kind)
-			if isRoute && current == nil || mustRemember(earlier, before, after) {
+			// An object that has left the output may return on another host. If it overrode the defaults, that is no news then.
+			isService := baseline.object.Kind == kindService
+			mayReturn := !isService && current == nil || mustRemember(earlier, before, after)
+			if mayReturn && (earlier.isProtected() || !isService && c.overridesDefaults(earlier)) {
 				c.Removed = append(c.Removed, baseline)
 			}
 
 			continue
 		}
 
+		if !earlier.isProtected() {
+			continue
+		}
+
+		earlier = c.withEqualTrust(earlier, current)
 		key := result{object: current.Object, level: current.Level}
 		if reason := exposureReason(baseline.object, earlier, current); reason != "" && !reported[key] {
 			reported[key] = true
 			c.report(earlier, current, reason)
 		}
 	}
+
+	c.compareOverrides(changed, baselines, after)
 }
 
 // exposures returns the exposure of the objects that have a route on a changed host, in both outputs.
@@ -169,7 +178,7 @@ func mustRemember(earlier *Access, before, after exposure) bool {
 func exposureReason(o model.Object, earlier, current *Access) string {
 	if o.Kind == kindService {
 		if current.Level < earlier.Level {
-			return "ServiceExposed"
+			return reasonServiceExposed
 		}
 		return ""
 	}

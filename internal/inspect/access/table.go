@@ -193,7 +193,7 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 		for c := range rows.Choices(value) {
 			a := t.access(s, c.Route)
 			mayRedirect := s.Name.Scheme == model.HTTP && (a.httpsOnly || a.Redirects || t.checks.RedirectsSomeHosts(a.Object))
-			if a.isProtected() || a.passesThrough() || a.verifiesBackend || mayRedirect {
+			if a.isProtected() || a.passesThrough() || a.verificationID != "" || mayRedirect {
 				return true
 			}
 		}

@@ -8,15 +8,15 @@ func (a *Access) weakeningReason(next *Access) string {
 	case next.Level == None || a.resumesAs(next):
 		return ""
 	case a.Level == None:
-		return "Opened"
+		return reasonOpened
 	case next.clientCertStrictness < a.clientCertStrictness || a.loginDroppedBy(next):
-		return "AuthenticationRemoved"
+		return reasonAuthenticationRemoved
 	case a.sourcesWidenedBy(next):
-		return "SourcesWidened"
+		return reasonSourcesWidened
 	case a.dependsOnSource() && !a.trustedProxies.containsAll(next.trustedProxies):
-		return "TrustedProxiesWidened"
+		return reasonProxiesWidened
 	case a.credentialsChangedBy(next):
-		return "AuthenticationChanged"
+		return reasonAuthenticationChanged
 	}
 	return ""
 }

@@ -8,6 +8,8 @@ type Defaults struct {
 	// annotations, such as the networks of a default allowlist-source-range. They are written to the maps once, and all
 	// routes share those rows.
 	Route Route
+	// ClientMode is the ClientPolicy.Mode of the default client certificates, or empty.
+	ClientMode string `json:",omitempty"`
 	// BufferBody makes requests wait for their body, unless their route has Traffic.StreamBody.
 	BufferBody bool
 	// AllowHTTP turns off the redirect to HTTPS for the hosts that ask for TLS.

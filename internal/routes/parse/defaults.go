@@ -154,6 +154,10 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 
 	d.Auth = p.Auth
 	d.client = p.Client
+	if d.client != nil {
+		d.Parsed.ClientMode = d.client.Mode
+	}
+
 	d.Parsed.Revision = model.Digest(fmt.Sprintf("%q %q %q", all, d.Locked, d.ExemptPaths))
 	d.Parsed.AllowHTTP = a.redirects.allowHTTP
 	d.Parsed.RedirectsRoutes = a.redirects.redirectTLSHosts && slices.Contains(d.Locked, "ssl-redirect")

@@ -1,7 +1,6 @@
 package rows
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"net/url"
@@ -123,6 +122,20 @@ func (c Conditions) Names() (names []string) {
 	return names
 }
 
+// opaqueCondition starts a result of Opaque. No header has such a name.
+const opaqueCondition = headerMark + ":digest-"
+
+// Opaque returns one condition that stands for all of c, and reveals no value. It excludes and implies no other condition.
+func (c Conditions) Opaque() Conditions {
+	if c == "" || c.IsOpaque() {
+		return c
+	}
+	return Conditions(opaqueCondition + model.Digest(string(c)) + ":%20yes")
+}
+
+// IsOpaque reports whether c is a result of Opaque for some conditions.
+func (c Conditions) IsOpaque() bool { return strings.HasPrefix(string(c), opaqueCondition) }
+
 // String returns only the names.
 func (c Conditions) String() string { return strings.Join(c.Names(), ", ") }
 
@@ -135,7 +148,8 @@ var (
 	headerFilterRow  = regexp.MustCompile(`(?m)^(\S+/=\w+\|headers) .*`)
 )
 
-// WithoutValues returns the text of a file without the values of the Gateway API's matches and header filters.
+// WithoutValues returns the text of a file without the values of the Gateway API's matches and header filters. It also
+// spells out the paths that the file has in hex.
 func WithoutValues(file string, text []byte) string {
 	if slices.Contains(TableScanMaps, "maps/"+path.Base(file)) {
 		return conditionsInScan.ReplaceAllString(string(text), "$1 $2")
@@ -149,6 +163,8 @@ func WithoutValues(file string, text []byte) string {
 		})
 	case path.Base(ProtectedMatchesMap):
 		return conditionsInKey.ReplaceAllString(string(text), "")
+	case path.Base(ProtectedPathsMap):
+		return withReadableListKeys(string(text))
 	case path.Base(SettingsMap):
 		return headerFilterRow.ReplaceAllString(string(text), "$1 "+Hidden)
 	}
@@ -277,22 +293,6 @@ func nameOfTableRow(key string) string {
 		return name[:maxNameBytes] + "..." + model.Digest(name) + digest
 	}
 	return name + digest
-}
-
-// patternToken matches a character class or an escape.
-var patternToken = regexp.MustCompile(`\[(?:\\.|[^\]\\])*\]|\\.`)
-
-// usualSpellings has the tokens that a user would have written differently, with the same meaning.
-var usualSpellings = map[string]string{`\-`: "-", `\z`: "$"}
-
-// nameOfExpression returns a name such as `shop.example/.*\.css$ (regex)`, for an Ingress or a route. Different patterns
-// get different names.
-func nameOfExpression(host, pattern string) string {
-	pattern = patternToken.ReplaceAllStringFunc(pattern, func(token string) string { return cmp.Or(usualSpellings[token], token) })
-	if !strings.HasPrefix(pattern, "/") {
-		pattern = "/^" + pattern // no pattern starts with ^
-	}
-	return host + pattern + " (regex)"
 }
 
 // cutExpression splits the key of an expression's row in TablesMap. A long pattern is shortened.

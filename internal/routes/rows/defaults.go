@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/policy"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -14,6 +15,8 @@ const (
 	DefaultsID = "_defaults"
 	// exemptSuffix ends the ID of an exempt route, whose settings differ from those of the object's other routes.
 	exemptSuffix = "/exempt"
+	// defaultClientMode names the row for model.Defaults.ClientMode. Only the readers of an output use it.
+	defaultClientMode = "auth-tls-verify-client"
 )
 
 func (s *settings) addAppliedDefaults(d model.AppliedDefaults) {
@@ -40,6 +43,10 @@ func (w *writer) addDefaults(d *model.Defaults) {
 	}
 
 	w.defaults.set("revision", revision)
+	if d.ClientMode != "" {
+		w.defaults.set(defaultClientMode, d.ClientMode)
+	}
+
 	w.defaults.addTraffic(&d.Route.Traffic)
 	w.addSettings(w.defaults)
 }
@@ -109,4 +116,17 @@ func (r Route) Revision() string {
 // Defaults returns the revision that addDefaults wrote, and the networks of the default allow list and deny list.
 func (r *CheckReader) Defaults() (revision string, allow, deny []string) {
 	return r.setting(DefaultsID, "revision"), r.networks(DefaultsID, "allow|", "pass"), r.networks(DefaultsID, "deny|", "deny")
+}
+
+// DefaultChecks returns the checks of a route that inherits all defaults. The client CA is unknown.
+func (r *CheckReader) DefaultChecks() Checks {
+	_, allow, deny := r.Defaults()
+	c := Checks{Allow: allow, HasAllow: len(allow) > 0, Deny: deny, ClientMode: r.setting(DefaultsID, defaultClientMode)}
+	if len(allow)+len(deny) > 0 {
+		c.Proxies = r.networks("", "", "proxy")
+	}
+	if p, err := policy.Decode(r.setting(DefaultsID, "auth")); err == nil {
+		c.Policy = p
+	}
+	return c
 }

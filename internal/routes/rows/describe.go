@@ -109,7 +109,7 @@ var userNames = map[string]string{
 
 // shownSettings are printed as they are stored. A setting that describer.add does not know is hidden.
 var shownSettings = []string{
-	"vhost", "forwarded-prefix", "error-pages", "cookie-name", "cookie-attributes", "new-path", "new-prefix",
+	"vhost", "forwarded-prefix", "error-pages", "cookie-name", "cookie-attributes", "new-path", "new-prefix", defaultClientMode,
 }
 
 // impliedFlags follow from the target, or from other flags and settings.
@@ -125,6 +125,7 @@ type describer struct {
 	byID map[string][]plan.MapEntry
 	// usedIDs has the keys of byID that a route refers to. Describe lists the others under the fleet.
 	usedIDs map[string]bool
+	refused refusedPaths
 }
 
 // Describe assigns each row of the library's maps to the routes that it affects, or else to the fleet.
@@ -133,6 +134,7 @@ func (m Maps) Describe() Description {
 		Description: Description{Fleet: Values{}, Scans: map[string][]string{}},
 		byID:        m.settingsByID(),
 		usedIDs:     map[string]bool{},
+		refused:     newRefusedPaths(m),
 	}
 
 	// A copied row is another spelling of a path, so it is listed under its original, which has the same host and value.
@@ -155,6 +157,10 @@ func (m Maps) Describe() Description {
 			case value == NoRoute || value == keepRoute || value == pathTooLong: // Scans has these rows
 			case strings.HasPrefix(value, gatewayMark): // its tables have the routes
 			case original >= 0:
+				if strings.HasPrefix(row.Key, ignoreCase) {
+					r.Name += " in any letter case"
+				}
+
 				byValue[key][original].Settings.Add(AlsoMatches, r.Name, row.Key)
 			default:
 				d.addRoute(r, value)
@@ -316,8 +322,13 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 		scan := readScanRow(row.Key, path, row.Value)
 		r.Kind = model.Expression
 		r.Start = scan.LongestStart()
-		r.Name = nameOfExpression(host, path)
-		r.Settings.Add("use-regex", "true", row.Key)
+		r.Name = DescribePattern(host, path)
+		if IsSnippet(ReadKey(row.Key)) {
+			r.Settings.Add("server-snippet or configuration-snippet", "set", row.Key)
+		} else {
+			r.Settings.Add("use-regex", "true", row.Key)
+		}
+
 		d.Scans[host] = append(d.Scans[host], path)
 	}
 	return r
@@ -338,7 +349,7 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 		r.Settings.Add("check for ambiguous paths", "on", guard)
 	}
 	if siblings := readSiblings(fields); siblings != nil {
-		r.Settings.Add("check for paths that other routes protect", "on", fmt.Sprint(*siblings))
+		d.refused.addTo(r, siblings)
 	}
 	if id := fieldOf(fields, forgedHeadersField); id != "" {
 		r.Settings.Add("removal of other routes' auth-response-headers", "on", id)

@@ -125,6 +125,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 	intent.Canary = last.Canary
 	intent.RejectedCanaries = last.RejectedCanaries
 	intent.AccessTrail = last.AccessTrail
+	intent.RemovedProtections = last.RemovedProtections
 	intent.CanaryEnded = last.CanaryEnded
 
 	// These two logs span outputs. HAPTIC does not write them, so taking them from a legacy intent would erase them.

@@ -48,6 +48,8 @@ type IntentUpdate struct {
 	Weakenings []Weakening
 	// AccessChanged has the objects of each namespace whose access differs from that in Previous. It is nil if that is unknown.
 	AccessChanged map[string][]string
+	// RemovedProtections replaces that of the intent.
+	RemovedProtections string
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome
 	// Inputs references the proven inputs that the output was rendered from.

@@ -36,6 +36,9 @@ type Intent struct {
 	Weakenings Weakenings `json:"weakenings,omitempty"`
 	// AccessTrail tells readers which parts of an earlier checkpoint still describe the fleet.
 	AccessTrail AccessTrail `json:"accessTrail,omitempty"`
+	// RemovedProtections has the last protections of the paths that this output no longer serves, so that any later leader
+	// can tell if they return with less. It is the text of an access.Memory, and only the change log depends on it.
+	RemovedProtections string `json:"removedProtections,omitempty"`
 	// Inputs is empty in records written by HAPTIC.
 	Inputs InputRefs `json:"inputs,omitzero"`
 	// CheckpointInputs must be authenticated before it is acted on.
@@ -213,6 +216,7 @@ func (i *Intent) Record(o IntentUpdate) {
 	}
 
 	i.AccessTrail = i.AccessTrail.withOutput(o, i.Checksum)
+	i.RemovedProtections = o.RemovedProtections
 	i.PlanID = o.PlanID
 	i.Checksum = o.Checksum
 	i.FormerReleases = i.releasesBefore(o.Inputs.Release)

@@ -11,6 +11,8 @@ const (
 	maxIntentBytes = 64 << 10
 	// claimReserveBytes stay free for the next term, whose holder and epoch may be longer.
 	claimReserveBytes = 1 << 10
+	// protectionsDropped replaces Intent.RemovedProtections. It is malformed, so a leader that inherits it reports a gap.
+	protectionsDropped = "dropped"
 )
 
 // fit shortens an intent to at most limit bytes, and returns an error if it is still too large or has only one of
@@ -51,6 +53,8 @@ func (i *Intent) shorten() bool {
 		i.History = i.History[:len(i.History)-1]
 	case len(i.RejectedCanaries) > 0:
 		i.RejectedCanaries = i.RejectedCanaries[:len(i.RejectedCanaries)-1]
+	case len(i.RemovedProtections) > len(protectionsDropped):
+		i.RemovedProtections = protectionsDropped
 	case len(i.Weakenings) > 1:
 		i.Weakenings = slices.Clone(i.Weakenings).dropOne()
 	case len(i.FormerReleases) > 0:

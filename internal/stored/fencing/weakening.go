@@ -25,6 +25,10 @@ type Weakening struct {
 	// Objects has at most MaxChangeNames elements. Truncated means that there were more.
 	Objects   []WeakenedObject `json:"ingresses,omitempty"`
 	Truncated bool             `json:"truncated,omitempty"`
+	// Causes are the changed inputs that may have weakened Objects, apart from Objects themselves. It has at most
+	// MaxChangeNames elements, and OmittedCauses counts the others.
+	Causes        []ChangeCause `json:"causes,omitempty"`
+	OmittedCauses int           `json:"omittedCauses,omitempty"`
 }
 
 // NamespaceNotCompared returns the entry for a namespace that could not be compared with the previous output.
@@ -44,7 +48,7 @@ type WeakenedObject struct {
 	Before string `json:"before"`
 	After  string `json:"after"`
 	Reason string `json:"reason"`
-	// FieldManager is empty if the author is unknown.
+	// FieldManager is empty if the client is unknown.
 	FieldManager string `json:"fieldManager,omitempty"`
 }
 

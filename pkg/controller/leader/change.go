@@ -38,10 +38,10 @@ import (
 type lastRecorded struct {
 	// id is zero if there is no intent yet.
 	id checkpoint.OutputID
-	// plan and table are nil if a predecessor recorded the output and left no readable checkpoint. table is a function
+	// output and table are nil if a predecessor recorded the output and left no readable checkpoint. table is a function
 	// because a new leader rarely needs it.
-	plan  *plan.Plan
-	table func() *contents.Table
+	output *checkpoint.Output
+	table  func() *contents.Table
 	// template is the hash of the template.
 	template string
 	// objects is nil if a predecessor recorded the output and its stored objects are lost.
@@ -52,7 +52,7 @@ func (last lastRecorded) exists() bool { return last.id.Checksum != "" }
 
 func recordedFrom(r queue.Record) lastRecorded {
 	return lastRecorded{
-		id: r.Output.ID, plan: r.Output.Prepared.Plan, table: func() *contents.Table { return r.Output.Table },
+		id: r.Output.ID, output: r.Output.Prepared.Output, table: func() *contents.Table { return r.Output.Table },
 		template: r.Template, objects: r.Objects,
 	}
 }
@@ -64,7 +64,7 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 		last.objects = nil // objects that are missing from the snapshot would look new
 	}
 	if stored != nil && !routes.HasNewerFormat(stored) {
-		last.plan = stored.Plan
+		last.output = stored
 		last.table = func() *contents.Table { return contents.Of(stored, nil) }
 	}
 	return last
@@ -73,7 +73,7 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 // changeTo describes the next output. It returns nil if only servers differ. ofTemplate are the causes that
 // apply if the template has changed.
 func (last lastRecorded) changeTo(next queue.Record, changes []render.ObjectChange, ofTemplate []fencing.ChangeCause) *fencing.Change {
-	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
+	if last.output != nil && plan.DifferOnlyInServers(last.output.Plan, next.Output.Prepared.Plan) {
 		return nil
 	}
 
@@ -111,11 +111,11 @@ func (last lastRecorded) differenceTo(next *contents.Table) *fencing.Change {
 }
 
 // accessTo compares the access of the last output with that of the next one.
-func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) access.Difference {
-	if last.plan == nil {
-		return access.Difference{Incomplete: last.exists() && next.AreOfLibrary()}
+func (last lastRecorded) accessTo(next *checkpoint.Output, removed []access.Removed) access.Difference {
+	if last.output == nil {
+		return access.Difference{Removed: removed, Incomplete: last.exists() && rows.Maps(next.Plan.Maps).AreOfLibrary()}
 	}
-	return access.Compare(last.plan.Maps, next, removed)
+	return access.CompareOutputs(last.output, next, removed)
 }
 
 // changedObjects returns the objects that have changed since the last output, or nil if that is unknown.

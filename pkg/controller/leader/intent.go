@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -38,8 +39,8 @@ type intentWriter struct {
 	last lastRecorded
 	// position is the signed position of the last confirmed intent, or zero.
 	position fencing.Position
-	// removed are the protected paths that this term has stopped serving.
-	removed []access.Removed
+	// removed has the protections of the paths that the last confirmed intent no longer serves.
+	removed access.Memory
 	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
 	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.InputRefs
@@ -155,24 +156,27 @@ func (w *intentWriter) addChangeLog(
 	next *fleet.Prepared,
 	changes []render.ObjectChange,
 	services serviceChanges,
-) []access.Removed {
+) access.Memory {
 	described.Previous = w.last.id.Checksum
 
 	// An unchanged output changes no access, so the removed paths carry over.
-	difference := access.Difference{Removed: w.removed}
+	difference := access.Difference{Removed: w.removed.Removed}
 	if described.Checksum != described.Previous {
-		difference = w.last.accessTo(next.Plan.Maps, w.removed)
+		difference = w.last.accessTo(next.Output, w.removed.Removed)
 		unmerged := w.last.unmergedChanges(record.Objects, changes, difference.Changed)
 		causes := slices.Concat(changes, w.revisions.withoutScopeChanges(record.Template, unmerged))
 		described.Change = w.last.changeTo(record, causes, w.revisions.causesOf(w.last, record.Template))
 	}
 
 	described.Change = services.addTo(described.Change, record.Output.Table)
-	described.Weakenings = describe.Weakenings(difference, changes)
+	described.Weakenings = describe.Weakenings(difference, changes, ptr.Deref(described.Change, fencing.Change{}).Causes...)
 	if w.last.template == record.Template { // another template can give the same map rows another meaning
 		described.AccessChanged = describe.AccessChanged(difference)
 	}
-	return difference.Removed
+
+	removed := w.removed.With(difference.Removed)
+	described.RemovedProtections = removed.Text
+	return removed
 }
 
 // isCurrent reports whether output is the confirmed intent.
@@ -199,6 +203,7 @@ func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output,
 	w.inputs = intent.Inputs
 	w.canary = intent.Canary
 	w.position = intent.Origin.Position
+	w.removed = access.ReadMemory(intent.RemovedProtections)
 	w.last = inheritedFrom(intent, stored, objects)
 }
 

@@ -27,7 +27,7 @@ func TestWeakenings_LeaderWithoutReadableCheckpointReportsAGap(t *testing.T) {
 	newer.Artifacts[0].RuntimePath = plan.OutcomesPath
 	for name, stored := range map[string]*checkpoint.Output{"missing": nil, "of a later release": newer} {
 		last := inheritedFrom(fencing.Intent{PlanID: "plan", Checksum: "sum"}, stored, nil)
-		if diff := cmp.Diff([]fencing.Weakening{{}}, describe.Weakenings(last.accessTo(next, nil), nil)); diff != "" {
+		if diff := cmp.Diff([]fencing.Weakening{{}}, describe.Weakenings(last.accessTo(newer, nil), nil)); diff != "" {
 			t.Errorf("%s: weakenings (-want +got):\n%s", name, diff)
 		}
 	}
@@ -65,5 +65,36 @@ func TestWeakenings_DefaultsHaveOneEntryAndHideNoEdit(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"*/*", "team-7/web"}, got); diff != "" {
 		t.Errorf("weakenings (-want +got):\n%s", diff)
+	}
+}
+
+func TestWeakenings_NameTheOtherObjectsThatMayHaveCausedThem(t *testing.T) {
+	change := func(kind, namespace, name string) render.ObjectChange {
+		o := &unstructured.Unstructured{Object: map[string]any{"kind": kind, "metadata": map[string]any{"namespace": namespace, "name": name}}}
+		if kind == "Ingress" {
+			o.SetAPIVersion("networking.k8s.io/v1")
+		}
+		return render.ObjectChange{Key: render.KeyOf(kind, o), New: o}
+	}
+	unrelated := []render.ObjectChange{change("Ingress", "shop", "other"), change("Secret", "blog", "tls"), change("Namespace", "", "blog")}
+	d := access.Difference{Weakened: []access.Weakening{{
+		Before: &access.Access{Object: model.ParseRowName("shop", "admin")}, After: &access.Access{Object: model.ParseRowName("shop", "new")},
+	}}}
+
+	for want, c := range map[string]render.ObjectChange{
+		"[]":       change("Ingress", "shop", "admin"),
+		"[new]":    change("Ingress", "shop", "new"),
+		"[ca]":     change("ConfigMap", "shop", "ca"),
+		"[public]": change("Gateway", "edge", "public"),
+		"[shop]":   change("Namespace", "", "shop"),
+		"[any]":    change("Secret", "sso", "ca"),
+	} {
+		var got []string
+		for _, cause := range describe.Weakenings(d, append([]render.ObjectChange{c}, unrelated...), fencing.ChangeCause{Name: "any"})[0].Causes {
+			got = append(got, cause.Name)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("causes = %s, want %s", got, want)
+		}
 	}
 }

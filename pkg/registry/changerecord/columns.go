@@ -43,7 +43,7 @@ func causeOf(c *views.Change) string {
 	}
 	if r := c.Reported; r != nil && len(r.Weakened) > 0 {
 		first := model.ParseRowName(r.Namespace, r.Weakened[0].Name)
-		return first.QualifiedName() + " (" + cmp.Or(r.Weakened[0].FieldManager, "author unknown") + ")"
+		return first.QualifiedName() + " (" + cmp.Or(r.Weakened[0].FieldManager, "client unknown") + ")"
 	}
 	if c.Reported == nil || len(c.Reported.Causes) == 0 {
 		return ""

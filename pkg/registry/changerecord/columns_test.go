@@ -15,7 +15,7 @@ func TestCauseOf_NamesRoutesAsOtherTablesDo(t *testing.T) {
 		"web/news (helm)":                     causedBy("Ingress"),
 		"web/httproute:news (helm)":           causedBy("HTTPRoute"),
 		"secret web/news (helm)":              causedBy("Secret"),
-		"web/grpcroute:news (author unknown)": {Namespace: "web", Weakened: []views.WeakenedRoute{{Name: "grpcroute:news"}}},
+		"web/grpcroute:news (client unknown)": {Namespace: "web", Weakened: []views.WeakenedRoute{{Name: "grpcroute:news"}}},
 	} {
 		if got := causeOf(&views.Change{Reported: reported}); got != want {
 			t.Errorf("causeOf() = %q, want %q", got, want)

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,7 +73,7 @@ func TestBackendTLS_FollowsPolicyAndCA(t *testing.T) {
 		s.Put("Secret", "shop/ca", map[string]any{"type": "Opaque", "data": map[string]any{"ca.crt": base64.StdEncoding.EncodeToString([]byte(ca))}})
 		s.Within(Promptly, "the Secret is used", verifiesWith("shop", ca))
 		s.ExpectPolicyStatus("shop", policyAccepted...)
-		s.ExpectWeakenings()
+		s.ExpectWeakenings(slices.Repeat([]string{"shop/httproute:web: BackendVerificationChanged ()"}, 2)...)
 
 		s.Remove("HTTPRoute", "shop/web")
 		s.ExpectPolicyStatus("shop")

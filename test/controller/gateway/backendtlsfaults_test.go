@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func TestBackendTLS_OwnerOfGrantedServiceDecides(t *testing.T) {
 
 		s.Remove("ReferenceGrant", "api/shop")
 		s.ExpectPolicyStatus("api")
-		s.ExpectWeakenings()
+		s.ExpectWeakenings("shop/httproute:web: BackendVerificationChanged ()")
 	})
 }
 
@@ -97,7 +98,7 @@ func TestBackendTLS_RollbackAndResume(t *testing.T) {
 		s.Resume()
 		s.Within(time.Minute, "the CA is replaced", verifiesWith("shop", next))
 		s.Within(0, "the new policy is enforced", verifiesWith("blog", blogs))
-		s.ExpectWeakenings()
+		s.ExpectWeakenings(slices.Repeat([]string{"shop/httproute:web: BackendVerificationChanged ()"}, 3)...) // the edit, the rollback and the resume
 	})
 }
 

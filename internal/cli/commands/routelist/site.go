@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/site"
 	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -60,9 +61,21 @@ func Explain(out io.Writer, found []*views.ServedRoute, host string) {
 	}
 }
 
+// actionTexts describes the actions that lead to no Service.
+var actionTexts = map[views.RouteAction]string{
+	views.ActionClose:     "refused",
+	views.ActionRedirect:  "redirect",
+	views.ActionRespond:   "fixed response",
+	views.ActionNotServed: "not served",
+}
+
 // describePath returns a text such as "shop.example/ -> Service web:80 (AllowList)".
 func describePath(r views.RoutePath) string {
-	text := cmp.Or(r.Host, model.AnyHost) + r.Path
+	host := cmp.Or(r.Host, model.AnyHost)
+	text := host + r.Path
+	if r.PathType == views.PathRegularExpression {
+		text = rows.DescribePattern(host, r.Path)
+	}
 	if r.Scheme != "" {
 		text = r.Scheme + "://" + text
 	}
@@ -76,7 +89,7 @@ func describePath(r views.RoutePath) string {
 	case views.ActionPassthrough:
 		text += " -> Passthrough to Service " + r.Service
 	default:
-		text += " -> " + string(r.Action)
+		text += " -> " + cmp.Or(actionTexts[r.Action], string(r.Action))
 	}
 	if r.BackendVerified {
 		text += ", TLS by BackendTLSPolicy"

@@ -120,7 +120,7 @@ type ReportedChange struct {
 	// diff compares the configuration with the previous one.
 	// +optional
 	Diff *RoutingDiff `json:"diff,omitempty"`
-	// causes lists the objects that changed together with the configuration.
+	// causes lists the objects that changed together with the configuration. A Weakened record omits those in weakened.
 	// +optional
 	// +listType=atomic
 	Causes []ChangedObject `json:"causes,omitempty"`
@@ -145,12 +145,12 @@ type WeakenedRoute struct {
 	Name string `json:"name"`
 	// before is Public, Restricted, Authenticated or None, followed by the kinds of protection.
 	Before string `json:"before"`
-	// after is the new access, in the same form.
+	// after is the new access, in the same form. If both are equal, it also says what has changed.
 	After string `json:"after"`
 	// reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved,
-	// BackendVerificationRemoved, PathTooLong, AuthenticationRemoved or AuthenticationChanged.
+	// BackendVerificationRemoved, BackendVerificationChanged, PathTooLong, AuthenticationRemoved or AuthenticationChanged.
 	Reason string `json:"reason"`
-	// fieldManager is the name that the author of the edit gave itself. It is absent if the author is unknown.
+	// fieldManager is the name that the client of the edit gave itself. It is not authenticated, and is absent if it is unknown.
 	// +optional
 	FieldManager string `json:"fieldManager,omitempty"`
 }
