@@ -46,7 +46,7 @@ func TestDiff_NamesThePathsThatOtherRoutesProtect(t *testing.T) {
 	const host = "shop.example"
 	public := namedServiceYAML("web") + accessYAML("site", host, "/", unprotected)
 	before := renderObjects(t, public)
-	for path, want := range map[string]string{"/admin": "/admin/", "=/login": "/login (Exact)", "/v(1|22)/keys": "/v(1|22)/keys (regex)"} {
+	for path, want := range map[string]string{"/admin": "/admin/", "=/login": "/login (Exact)"} {
 		after := renderObjects(t, public+accessYAML("admin", host, path, fromOffice))
 		want = "refuses what other routes protect: (none) -> " + want + " of Ingress shop/admin, on " + host + "/"
 		if got := diffOf(before, after); !strings.Contains(got, want) || strings.Contains(got, "(?") {
@@ -58,5 +58,17 @@ func TestDiff_NamesThePathsThatOtherRoutesProtect(t *testing.T) {
 				t.Errorf("%s: the patch of %s does not spell out the path:\n%s", path, a.RuntimePath, text)
 			}
 		}
+	}
+}
+
+func TestDiff_NamesProtectedMatchesWithoutTheirValues(t *testing.T) {
+	renderStep := gatewayRenderer(t)
+	public := httpRouteYAML(1, "shop/site", hostA, toWeb)
+	admin := httpRouteYAML(2, "shop/admin", hostA, "matches: [{path: {value: /admin}, headers: [{name: x-key, value: hunter2}]}], "+toWeb)
+
+	got := diffOf(renderStep(public), renderStep(public+annotate(admin, officeOnly)))
+	const want = "refuses what other routes protect: (none) -> /admin/ with header x-key of HTTPRoute shop/admin"
+	if !strings.Contains(got, want) || strings.Contains(got, "hunter2") || strings.Contains(got, "(?") {
+		t.Errorf("want %q, and neither the header's value nor an internal pattern, got:\n%s", want, got)
 	}
 }

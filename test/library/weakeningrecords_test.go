@@ -104,7 +104,7 @@ func TestWeakenings_NewObjectOverridesTheDefaults(t *testing.T) {
 		"other deny list":        {"annotations: {denylist-source-range: 10.0.0.0/8}", []string{app("denylist-source-range: 10.0.0.1")}, widened},
 		"no login":               {password, []string{app(optOut)}, "step 1: app AuthenticationRemoved"},
 		"no client certificates": {"annotations: {auth-tls-secret: shop/ca}", []string{app("auth-tls-verify-client: 'off'")}, "step 1: app AuthenticationRemoved"},
-		"before its Service":     {office, []string{at("app.example", "/", everyone), app(everyone)}, "step 2: app SourcesWidened"},
+		"before its Service":     {office, []string{at("app.example", "/", everyone), app(everyone)}, widened},
 		"edited":                 {office, []string{app(unprotected), app(everyone)}, "step 2: app SourcesWidened"},
 		"exempt at first":        {office + ", exemptPaths: [/ping]", []string{web + at("app.example", "/ping", unprotected), web + at("b.example", "/", everyone)}, "step 2: app SourcesWidened"},
 		"recorded only once": {

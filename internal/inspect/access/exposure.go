@@ -80,7 +80,7 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 		}
 	}
 
-	c.compareOverrides(changed, baselines, after)
+	c.compareOverrides(changed, baselines)
 }
 
 // exposures returns the exposure of the objects that have a route on a changed host, in both outputs.

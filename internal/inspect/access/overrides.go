@@ -29,31 +29,27 @@ func (c *comparison) overridesDefaults(a *Access) bool {
 }
 
 // compareOverrides reports each object that begins to override the defaults, unless it has a weakening already.
-// after and baselines are those of compareExposure.
-func (c *comparison) compareOverrides(changed map[string]bool, baselines []Removed, after exposure) {
+// baselines are those of compareExposure.
+func (c *comparison) compareOverrides(changed map[string]bool, baselines []Removed) {
 	if c.defaults == nil {
 		return
 	}
 
-	candidates := sets.KeySet(after)
+	current := c.overridesOn(c.after, changed, func(o model.Object) bool { return o.Name != "" })
 	for _, baseline := range baselines {
-		current := after[baseline.object]
-		if current == nil || !baseline.access.reachesPods() {
-			continue
-		}
-		if baseline.access.declaresSameAs(current) || c.overridesDefaults(baseline.access) {
-			candidates.Delete(baseline.object)
+		if current[baseline.object] != nil && c.overridesDefaults(baseline.access) {
+			delete(current, baseline.object)
 		}
 	}
 
 	for _, w := range c.Weakened {
 		if w.Before.isProtected() {
-			candidates.Delete(w.After.Object)
+			delete(current, w.After.Object)
 		}
 	}
 
-	earlier := c.overridesOn(c.before, changed, candidates)
-	current := c.overridesOn(c.after, changed, candidates)
+	// The baseline of an object is its most open route. If that is exempt, only the others show an earlier override.
+	earlier := c.overridesOn(c.before, changed, func(o model.Object) bool { return current[o] != nil })
 	for _, o := range slices.SortedFunc(maps.Keys(current), model.Object.Compare) {
 		if earlier[o] == nil {
 			inherited := *c.defaults
@@ -67,14 +63,14 @@ func (c *comparison) compareOverrides(changed map[string]bool, baselines []Remov
 
 // overridesOn returns the most open route with which each of some objects overrides the defaults on some hosts.
 // compareExposure has already read these routes, and charged them to the budget.
-func (c *comparison) overridesOn(t *Table, hosts map[string]bool, objects sets.Set[model.Object]) exposure {
+func (c *comparison) overridesOn(t *Table, hosts map[string]bool, isWanted func(model.Object) bool) exposure {
 	found := exposure{}
 	judged := sets.New[*Access]()
 	for _, host := range t.sortedByHost(maps.Keys(hosts)) {
 		s := cmp.Or(t.sites[host], noSite)
 		for _, row := range s.Rows() {
 			o := rows.ReadRoute(row.Route).Object()
-			if !objects.Has(o) || slices.Contains(c.Skipped, o.Namespace) {
+			if !isWanted(o) || slices.Contains(c.Skipped, o.Namespace) {
 				continue
 			}
 

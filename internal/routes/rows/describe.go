@@ -159,6 +159,8 @@ func (m Maps) Describe() Description {
 			case original >= 0:
 				if strings.HasPrefix(row.Key, ignoreCase) {
 					r.Name += " in any letter case"
+				} else {
+					r.Name += " with percent-encoding"
 				}
 
 				byValue[key][original].Settings.Add(AlsoMatches, r.Name, row.Key)

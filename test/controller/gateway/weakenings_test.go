@@ -62,3 +62,22 @@ func TestWeakenings_NameTheObjectThatWasEdited(t *testing.T) {
 		}
 	})
 }
+
+func TestWeakenings_NewLoginIsRecordedOnceForEachSite(t *testing.T) {
+	RunGateways(t, func(_ *testing.T, s *Tenants) {
+		s.AddApplication("wiki")
+		useLogin := func(service string) {
+			annotations := "nginx.ingress.kubernetes.io/allowlist-source-range: 10.0.0.0/8, nginx.ingress.kubernetes.io/auth-url: 'http://" + service + "/'"
+			for _, name := range []string{"a", "b"} {
+				spec := "ingressClassName: holdfast, rules: [" + Rule(name+".example", "/", "web") + ", " + Rule("www."+name+".example", "/", "web") + "]"
+				s.PutYAML("Ingress", "wiki/"+name, ManifestOf("Ingress", "wiki/"+name, annotations, spec))
+			}
+		}
+		s.PutYAML("Service", "wiki/login", "spec: {ports: [{name: http, port: 80}]}")
+		useLogin("web")
+		s.Restart()
+
+		useLogin("login")
+		s.ExpectWeakenings("wiki/a: AuthenticationChanged (tenant)", "wiki/b: AuthenticationChanged (tenant)")
+	})
+}
