@@ -174,7 +174,7 @@ func compare(before, after rows.Maps, removed []Removed, trust trustComparison) 
 	// 4. The steps above assume that HAProxy finds the right row. A key that is too long can give its object the requests of any host.
 	for _, o := range after.ObjectsWithLongKeys() {
 		c.Weakened = append(c.Weakened, Weakening{
-			Before: &Access{Object: o, Level: None}, After: &Access{Object: o, Level: Public}, Reason: reasonPathTooLong,
+			Before: &Access{Object: o, Level: None}, After: &Access{Object: o, Level: Public}, Reason: pathTooLong,
 		})
 	}
 

@@ -178,7 +178,7 @@ func mustRemember(earlier *Access, before, after exposure) bool {
 func exposureReason(o model.Object, earlier, current *Access) string {
 	if o.Kind == kindService {
 		if current.Level < earlier.Level {
-			return reasonServiceExposed
+			return serviceExposed
 		}
 		return ""
 	}

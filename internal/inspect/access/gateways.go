@@ -212,9 +212,9 @@ func (c *comparison) compareEncryption(before possibleRoute, after *Access) bool
 	case !after.reachesPods():
 		return false
 	case before.requiresHTTPS() && (!isDefaultBackend || before.Kind != model.KindIngress):
-		reason = reasonRedirectRemoved
+		reason = redirectRemoved
 	case before.passesThrough() && !after.passesThrough() && !isDefaultBackend:
-		reason = reasonPassthroughRemoved
+		reason = passthroughRemoved
 	default:
 		return false
 	}

@@ -5,32 +5,32 @@ import (
 	"strings"
 )
 
-// ReasonVerificationChanged is the Weakening.Reason for another CA or hostname in a BackendTLSPolicy.
-const ReasonVerificationChanged = "BackendVerificationChanged"
+// BackendVerificationChanged is the Weakening.Reason for another CA or hostname in a BackendTLSPolicy.
+const BackendVerificationChanged = "BackendVerificationChanged"
 
 // The other values of Weakening.Reason. docs/concepts/access.md explains them.
 const (
-	reasonOpened                = "Opened"
-	reasonAuthenticationRemoved = "AuthenticationRemoved"
-	reasonAuthenticationChanged = "AuthenticationChanged"
-	reasonSourcesWidened        = "SourcesWidened"
-	reasonProxiesWidened        = "TrustedProxiesWidened"
-	reasonRedirectRemoved       = "HTTPSRedirectRemoved"
-	reasonPassthroughRemoved    = "PassthroughRemoved"
-	reasonVerificationRemoved   = "BackendVerificationRemoved"
-	reasonServiceExposed        = "ServiceExposed"
-	reasonPathTooLong           = "PathTooLong"
+	opened                = "Opened"
+	authenticationRemoved = "AuthenticationRemoved"
+	authenticationChanged = "AuthenticationChanged"
+	sourcesWidened        = "SourcesWidened"
+	proxiesWidened        = "TrustedProxiesWidened"
+	redirectRemoved       = "HTTPSRedirectRemoved"
+	passthroughRemoved    = "PassthroughRemoved"
+	verificationRemoved   = "BackendVerificationRemoved"
+	serviceExposed        = "ServiceExposed"
+	pathTooLong           = "PathTooLong"
 )
 
 // changesByReason says what has changed, for the reasons that can leave the level and the kinds of protection as they were.
 var changesByReason = map[string]string{
-	reasonAuthenticationRemoved: "with a weaker auth-tls-verify-client",
-	reasonSourcesWidened:        "for more addresses",
-	reasonProxiesWidened:        "with more listeners.trustedProxies",
-	reasonRedirectRemoved:       "also over plain HTTP",
-	reasonPassthroughRemoved:    "decrypted by the proxies",
-	reasonVerificationRemoved:   "without a BackendTLSPolicy",
-	ReasonVerificationChanged:   "with another CA or hostname in its BackendTLSPolicy",
+	authenticationRemoved:      "with a weaker auth-tls-verify-client",
+	sourcesWidened:             "for more addresses",
+	proxiesWidened:             "with more listeners.trustedProxies",
+	redirectRemoved:            "also over plain HTTP",
+	passthroughRemoved:         "decrypted by the proxies",
+	verificationRemoved:        "without a BackendTLSPolicy",
+	BackendVerificationChanged: "with another CA or hostname in its BackendTLSPolicy",
 }
 
 // AfterText returns the new access. If that alone would not show the difference, it adds what has changed, as in
@@ -38,7 +38,7 @@ var changesByReason = map[string]string{
 func (w Weakening) AfterText() string {
 	parts := []string{w.After.String()}
 	if w.Before.String() == w.After.String() {
-		if w.Reason == reasonAuthenticationChanged {
+		if w.Reason == authenticationChanged {
 			parts = append(parts, w.Before.describeCredentialsOf(w.After))
 		} else if change := changesByReason[w.Reason]; change != "" {
 			parts = append(parts, change)

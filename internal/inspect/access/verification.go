@@ -41,9 +41,9 @@ func (c *comparison) compareVerification(before, after possibleRoute) bool {
 	w := Weakening{Before: before.Access, After: after.Access}
 	switch {
 	case before.verification.isUsed() && slices.ContainsFunc(unverified, isNew):
-		w.Reason = reasonVerificationRemoved
+		w.Reason = verificationRemoved
 	case c.trustsOtherBackends(before.verification, after.verification):
-		w.Reason = ReasonVerificationChanged
+		w.Reason = BackendVerificationChanged
 	default:
 		return false
 	}

@@ -8,15 +8,15 @@ func (a *Access) weakeningReason(next *Access) string {
 	case next.Level == None || a.resumesAs(next):
 		return ""
 	case a.Level == None:
-		return reasonOpened
+		return opened
 	case next.clientCertStrictness < a.clientCertStrictness || a.loginDroppedBy(next):
-		return reasonAuthenticationRemoved
+		return authenticationRemoved
 	case a.sourcesWidenedBy(next):
-		return reasonSourcesWidened
+		return sourcesWidened
 	case a.dependsOnSource() && !a.trustedProxies.containsAll(next.trustedProxies):
-		return reasonProxiesWidened
+		return proxiesWidened
 	case a.credentialsChangedBy(next):
-		return reasonAuthenticationChanged
+		return authenticationChanged
 	}
 	return ""
 }
