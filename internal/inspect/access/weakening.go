@@ -8,15 +8,15 @@ func (a *Access) weakeningReason(next *Access) string {
 	case next.Level == None || a.resumesAs(next):
 		return ""
 	case a.Level == None:
-		return "Opened"
+		return opened
 	case next.clientCertStrictness < a.clientCertStrictness || a.loginDroppedBy(next):
-		return "AuthenticationRemoved"
+		return authenticationRemoved
 	case a.sourcesWidenedBy(next):
-		return "SourcesWidened"
+		return sourcesWidened
 	case a.dependsOnSource() && !a.trustedProxies.containsAll(next.trustedProxies):
-		return "TrustedProxiesWidened"
+		return proxiesWidened
 	case a.credentialsChangedBy(next):
-		return "AuthenticationChanged"
+		return authenticationChanged
 	}
 	return ""
 }
