@@ -76,6 +76,9 @@ func (r *manifestReader) addTyped(manifest manifests.Object) error {
 	if decode == nil {
 		return skip("its apiVersion is not networking.k8s.io/v1")
 	}
+	if id.Kind == model.KindIngress && id.Name == "" && o.GetGenerateName() == "" {
+		return skip("it has no metadata.name")
+	}
 	if isEncrypted := id.Kind == "Secret" && o.Object["sops"] != nil; isEncrypted {
 		return nil
 	}
