@@ -97,6 +97,25 @@ func (r *changeLogFlags) addFlags(cmd *cobra.Command) {
 // isSet reports whether --template or --key has a value.
 func (r *changeLogFlags) isSet() bool { return r.template != "" || r.key != "" }
 
+// verify checks whole logs with the key of --key, if that is set.
+func (r *changeLogFlags) verify(ctx context.Context, o *options, logs ...*changes.Log) error {
+	if r.key == "" {
+		return nil
+	}
+
+	keys, err := o.readKeys(ctx, r.key)
+	if err != nil {
+		return err
+	}
+
+	for _, log := range logs {
+		if len(record.Verify(keys, log.Records, nil).Problems) > 0 {
+			return fmt.Errorf("the change log of %s failed verification; run history --verify for details", log)
+		}
+	}
+	return nil
+}
+
 // read returns the revision for each time or record name, and names its record on standard error.
 func (r *changeLogFlags) read(ctx context.Context, o *options, refs ...string) ([]*changes.PastOutput, error) {
 	now := time.Now()
@@ -109,14 +128,8 @@ func (r *changeLogFlags) read(ctx context.Context, o *options, refs ...string) (
 	if err != nil {
 		return nil, err
 	}
-	if r.key != "" {
-		keys, err := o.readKeys(ctx, r.key)
-		if err != nil {
-			return nil, err
-		}
-		if len(record.Verify(keys, log.Records, nil).Problems) > 0 {
-			return nil, fmt.Errorf("the change log of %s failed verification; run history --verify for details", log)
-		}
+	if err := r.verify(ctx, o, log); err != nil {
+		return nil, err
 	}
 
 	var revisions []*changes.PastOutput

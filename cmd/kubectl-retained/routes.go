@@ -38,6 +38,14 @@ an edit is shown as Pending only if the leader reports it as held or waiting.
 While the fleet is pinned, blocked or without a leader, such a list shows what
 is served, and counts as incomplete.
 
+With --at, the command lists the access and the hosts at an earlier time, from
+the change log. This requires the retained-auditor role in the fleet's
+namespace. An object is listed with the paths that it served, and its state is
+not known. With --until, each object and each path has its most open access in
+that period. If the log lacks the configuration of a time, --at alone fails,
+and a period names the times that it lacks.
+` + timeHelp + `
+
 Exit codes:
   0  the list is complete
   2  nothing matches SITE, or the list may be incomplete and a warning says why
@@ -52,6 +60,9 @@ const routesExamples = `  # Show what serves a host, and what is wrong with it
   # List what may be public in all fleets
   %[1]s routes -A --public
 
+  # List what may have been public at any time of one day
+  %[1]s routes -n edge --public --at 2026-03-03T00:00:00Z --until 2026-03-04T00:00:00Z
+
   # Show the routes and problems that a backup contains
   %[1]s routes -f edge.yaml -o yaml`
 
@@ -59,6 +70,9 @@ type routesOptions struct {
 	*options
 	within time.Duration
 	public bool
+	// at, until and log select routes from the change log.
+	at, until string
+	log       changeLogFlags
 }
 
 func newRoutesCommand(o *options) *cobra.Command {
@@ -73,6 +87,7 @@ func newRoutesCommand(o *options) *cobra.Command {
 	}
 	cmd.Flags().Var((*durationValue)(&r.within), "expires-within", "List only routes with a certificate that expires within this time, or whose expiry is unknown.")
 	cmd.Flags().BoolVar(&r.public, "public", false, "List only routes whose access is Public or Unknown.")
+	r.addPastFlags(cmd)
 	o.addFlags(cmd, "List", display.TableFormats...)
 	return cmd
 }
@@ -81,6 +96,12 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 	selector, err := parseSiteOrName(args)
 	if err != nil {
 		return err
+	}
+	if r.at != "" {
+		return r.runAt(cmd, selector)
+	}
+	if r.until != "" || r.log.isSet() {
+		return errors.New("--until, --template and --key require --at")
 	}
 
 	scope := "in the files"

@@ -40,7 +40,7 @@ func (c commandCost) String() string {
 }
 
 func (r *commandsRun) argumentsOf(row commandRow) []string {
-	args := strings.Fields(strings.NewReplacer(
+	args := strings.Fields(strings.NewReplacer("DAY-START", r.dayStart, "DAY-END", r.dayEnd,
 		"HOST", r.host, "OLDER", r.olderCheckpoint, "MANIFEST", r.manifestPath(), "NEW-FILE", r.exportPath()).Replace(row.line))
 	if args[0] == "version" {
 		return args

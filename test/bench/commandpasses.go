@@ -155,26 +155,33 @@ func copyLate(to io.WriteCloser, from io.Reader) {
 	}
 }
 
+// openLog loads the log of the only fleet, as a second replica of the API server would.
+func (r *commandsRun) openLog(ctx context.Context) (log *store.Store, fleet record.Fleet, err error) {
+	secrets, err := store.NewSecrets(r.config, logNamespace)
+	if err != nil {
+		return nil, fleet, err
+	}
+
+	log = store.New(store.Options{Secrets: secrets, Limits: record.DefaultLimits(), Now: time.Now})
+	if err := log.Sync(ctx); err != nil {
+		return nil, fleet, err
+	}
+	if len(log.Fleets()) != 1 {
+		return nil, fleet, fmt.Errorf("found the logs %v, want one", log.Fleets())
+	}
+	return log, log.Fleets()[0], nil
+}
+
 // fillLog appends backdated deployments until the log is nearly at its limit. Their content counts as pruned.
 func (r *commandsRun) fillLog(ctx context.Context) error {
-	secrets, err := store.NewSecrets(r.config, logNamespace)
+	log, fleet, err := r.openLog(ctx)
 	if err != nil {
 		return err
 	}
 
-	limits := record.DefaultLimits()
-	log := store.New(store.Options{Secrets: secrets, Limits: limits, Now: time.Now})
-	if err := log.Sync(ctx); err != nil {
-		return err
-	}
-	if len(log.Fleets()) != 1 {
-		return fmt.Errorf("found the logs %v, want one", log.Fleets())
-	}
-
-	fleet := log.Fleets()[0]
 	existing := log.Records(fleet)
 	const room = 10 // for the changes that follow
-	entries := make([]store.Entry, limits.MaxRecords-len(existing)-room)
+	entries := make([]store.Entry, record.DefaultLimits().MaxRecords-len(existing)-room)
 	for i := range entries {
 		at := time.Now().Add(-time.Duration(len(entries)-i) * recordInterval)
 		entries[i].Change = ordinaryApp(i%r.size).editAt(at, existing[0].Status.Template)

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// The passes of the commands benchmark. Each runs the rows that name it, and the first runs all of them.
+// The passes of the commands benchmark. Each runs the rows that name it, and the first runs all that need no busy day.
 const (
 	passPlain      = "plain"
 	passViewer     = "viewer"
@@ -43,7 +43,7 @@ func (s *commandSettings) addFlags() {
 // rowsOf returns the selected rows of a pass.
 func (s *commandSettings) rowsOf(pass string) []commandRow {
 	return slices.DeleteFunc(commandRows(), func(row commandRow) bool {
-		isInPass := pass == passPlain || slices.Contains(row.passes, pass)
+		isInPass := pass == passPlain && !row.needsBusyDay || slices.Contains(row.passes, pass)
 		return !isInPass || !s.rows.MatchString(pass+": "+row.line)
 	})
 }
@@ -59,12 +59,16 @@ type commandRow struct {
 	isPublished bool
 	// isPaged ends the command after its first screen, and isPinned runs it while the fleet is paused.
 	isPaged, isPinned bool
+	// needsBusyDay calls recordBusyDay first. That changes the log, so such rows come last.
+	needsBusyDay bool
 
 	// The targets of the plain pass. Zero means none.
 	maxYardsticks float64
 	maxRequests   int
 	// maxWithFullLog is the target for the CPU time in that pass.
 	maxWithFullLog time.Duration
+	// maxYardsticksWithFullLog is the target for the elapsed time in that pass.
+	maxYardsticksWithFullLog float64
 }
 
 var yardstick = commandRow{line: "get ingress -A -o yaml"}
@@ -106,12 +110,14 @@ func commandRows() []commandRow {
 		{line: "rollback", passes: remote, maxYardsticks: 1},
 		{line: "rollback OLDER --dry-run", passes: slices.Concat(remote, log)},
 		{line: "resume --dry-run", passes: []string{passHTTPRoutes}, isPinned: true, maxYardsticks: 1.5},
+		{line: "routes --at DAY-END", passes: log, needsBusyDay: true, maxYardsticksWithFullLog: 0.5},
+		{line: "routes --at DAY-START --until DAY-END", passes: log, needsBusyDay: true, maxYardsticksWithFullLog: 2},
 	}
 }
 
 func (row commandRow) hasTargetIn(pass string) bool {
 	if pass == passFullLog {
-		return row.maxWithFullLog > 0
+		return row.maxWithFullLog > 0 || row.maxYardsticksWithFullLog > 0
 	}
 	return pass == passPlain && (row.maxYardsticks > 0 || row.maxRequests > 0)
 }
@@ -126,6 +132,8 @@ type commandsRun struct {
 	// extraFlags are passed to every command of the current pass.
 	extraFlags []string
 	yardstick  time.Duration
+	// dayStart and dayEnd are the times of the first and the last record of recordBusyDay, or empty.
+	dayStart, dayEnd string
 }
 
 // measureCommands times commands against one growing fleet of ordinary applications. Only the plain pass runs at every
@@ -185,7 +193,7 @@ func (r *commandsRun) runPass(ctx context.Context, pass string, prepare func(con
 
 	logf("  %s, with %d applications", pass, r.size)
 	logf("    %-38.38s %s", "", costHeading)
-	if pass == passPlain {
+	if pass == passPlain || pass == passFullLog && r.yardstick == 0 {
 		cost, err := r.medianCost(ctx, r.commands.kubectl, yardstick, r.ordinary.repeats)
 		if err != nil {
 			return err
@@ -205,6 +213,11 @@ func (r *commandsRun) runPass(ctx context.Context, pass string, prepare func(con
 }
 
 func (r *commandsRun) measureRow(ctx context.Context, pass string, row commandRow) (err error) {
+	if row.needsBusyDay && r.dayEnd == "" {
+		if err := r.recordBusyDay(ctx); err != nil {
+			return fmt.Errorf("recording a busy day: %w", err)
+		}
+	}
 	if row.isPinned {
 		if err := r.runPlugin(ctx, "pause"); err != nil {
 			return err
@@ -246,6 +259,7 @@ func (r *commandsRun) addTargets(pass string, row commandRow, cost commandCost) 
 	}
 	if pass == passFullLog {
 		add(cost.cpu.Seconds(), row.maxWithFullLog.Seconds(), "s")
+		add(cost.elapsed.Seconds()/r.yardstick.Seconds(), row.maxYardsticksWithFullLog, "x")
 		return
 	}
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -86,10 +87,36 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		}
 	}
 
+	if content.Template, err = r.readTemplateKind(ctx, feed, all); err != nil {
+		return nil, err
+	}
+
 	content.Files[plan.ConfigPath] = configuration
 	content.Certificates = inventory.Fingerprints(r.checkpoint)
 	content.Routes = contents.ListRoutes(maps, configuration)
 	return content, nil
+}
+
+// readTemplateKind takes the kind of the template from the first line of the outcomes file, which is not recorded.
+func (r *contentRequest) readTemplateKind(ctx context.Context, feed Feed, files []views.ArtifactStatus) (record.TemplateKind, error) {
+	at := slices.IndexFunc(files, func(f views.ArtifactStatus) bool {
+		return f.Path == plan.OutcomesPath && checkpoint.IsContentViewable(string(f.Family)) && f.Object != nil
+	})
+	if at < 0 || ptr.Deref(files[at].Size, 0) > maxContentBytes {
+		return record.TemplateCustom, nil
+	}
+
+	f := &files[at]
+	outcomes, err := r.readVerified(ctx, feed, f.Object.Kind, f.Object.Name, ptr.Deref(f.Size, 0), f.Checksum)
+	if err != nil {
+		return "", err
+	}
+
+	header, _, _ := bytes.Cut(outcomes, []byte("\n"))
+	if template, _, err := routes.DecodeOutcomes(string(header)); err != nil || template.Modified {
+		return record.TemplateCustom, nil
+	}
+	return record.TemplateBuiltIn, nil
 }
 
 // readVerified fetches the content of one object of the checkpoint, and checks it against the checksum from the view.

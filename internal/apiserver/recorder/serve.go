@@ -49,6 +49,11 @@ func (r *Recorder) Content(ctx context.Context, signed *views.ChangeRecord) ([]b
 	return r.store.Content(ctx, signed)
 }
 
+// Frames returns the content of a record and of the earlier ones in its group, as it is stored.
+func (r *Recorder) Frames(ctx context.Context, signed *views.ChangeRecord) ([]byte, error) {
+	return r.store.Frames(ctx, signed)
+}
+
 // PublicKeys returns the verification keys as PEM, newest first.
 func (r *Recorder) PublicKeys() ([]byte, error) {
 	if r.store.Signer() == nil {

@@ -34,7 +34,23 @@ type Content struct {
 	Certificates map[string]string
 	// Versions maps the path of each file that is excluded from Files, such as a certificate, to a value that changes with the file.
 	Versions map[string]string
+	// Template is empty in the content of release 0.2.0 and earlier.
+	Template TemplateKind
 }
+
+// TemplateKind says whether the maps of an output prove its protections. Only TemplateBuiltIn does. A release whose maps
+// older readers would misjudge must therefore write a new value.
+type TemplateKind string
+
+// Values of TemplateKind.
+const (
+	TemplateBuiltIn TemplateKind = "built-in"
+	TemplateCustom  TemplateKind = "custom"
+)
+
+// templateKey names the version row that stores Content.Template. No file has that path. A tag of its own would make
+// release 0.2.0 reject the content.
+const templateKey = "kind of template"
 
 // Each row of encoded content is a tag, three fields of the form LENGTH:BYTES, and a newline. Files
 // are not escaped. For example, the file "a.map" with the content "x y" is the row "F5:a.map0:3:x y".
@@ -82,11 +98,24 @@ func (c *Content) Encode(salt [16]byte) []byte {
 	for _, path := range slices.Sorted(maps.Keys(c.Versions)) {
 		out = appendRow(out, tagVersion, path, "", c.Versions[path])
 	}
+
+	if c.Template != "" {
+		out = appendRow(out, tagVersion, templateKey, "", string(c.Template))
+	}
 	return out
 }
 
 // DecodeContent checks raw against a record's digest and decodes it. The files share memory with raw.
 func DecodeContent(raw []byte, digest string) (*Content, error) {
+	return decodeContent(raw, digest, true)
+}
+
+// DecodeFiles is like DecodeContent, but omits Routes, Certificates and Versions, which have thousands of entries.
+func DecodeFiles(raw []byte, digest string) (*Content, error) {
+	return decodeContent(raw, digest, false)
+}
+
+func decodeContent(raw []byte, digest string, withLists bool) (*Content, error) {
 	if len(raw) > MaxContentBytes || Digest(raw) != digest {
 		return nil, ErrContentModified
 	}
@@ -108,6 +137,16 @@ func DecodeContent(raw []byte, digest string) (*Content, error) {
 		}
 
 		raw = raw[len("\n"):]
+		if tag == tagVersion && string(fields[0]) == templateKey {
+			c.Template = TemplateKind(fields[2])
+			continue
+		}
+
+		isListEntry := tag == tagRoute || tag == tagCertificate || tag == tagVersion
+		if isListEntry && !withLists {
+			continue
+		}
+
 		switch tag {
 		case tagHeader:
 			c.Checksum = string(fields[0])

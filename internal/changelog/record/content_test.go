@@ -19,6 +19,24 @@ var sample = &Content{
 	Routes:       []contents.Route{{Map: "prefix.map", Key: "pay.example/", Backend: "pay"}},
 	Certificates: map[string]string{"pay.example": "fingerprint"},
 	Versions:     map[string]string{"users": "1"},
+	Template:     TemplateBuiltIn,
+}
+
+// Release 0.2.0 rejects unknown tags, so the kind of template must look like the version of a file.
+func TestContent_StoresTheTemplateAsAVersion(t *testing.T) {
+	got := (&Content{Template: TemplateCustom}).Encode([16]byte{})
+	want := (&Content{Versions: map[string]string{"kind of template": "custom"}}).Encode([16]byte{})
+	if diff := cmp.Diff(string(want), string(got)); diff != "" {
+		t.Errorf("encoding (-want +got):\n%s", diff)
+	}
+}
+
+func TestCutAfter_OmitsLaterVersions(t *testing.T) {
+	first := Compress(nil, []byte("one"))
+	group := append(bytes.Clone(first), Compress([]byte("one"), []byte("two"))...)
+	if !bytes.Equal(CutAfter(group, 0), first) || !bytes.Equal(CutAfter(group, 5), group) {
+		t.Errorf("got %q and %q, want the first frame and both frames of %q", CutAfter(group, 0), CutAfter(group, 5), group)
+	}
 }
 
 func TestContent_IsBoundToASaltedDigest(t *testing.T) {

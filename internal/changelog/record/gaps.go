@@ -11,6 +11,16 @@ const (
 	GapTooMuchDrift     = "further drift is not recorded"
 )
 
+// CatchesUp reports whether the recorder compares the fleet with the log right after a Gap record's period. The log then
+// describes later times correctly, although it may lack changes within the period.
+func CatchesUp(gap *views.Change) bool {
+	switch gap.Summary {
+	case GapRecorderStarted, GapWatchFailed, GapOverloaded, GapTooMuchDrift:
+		return true
+	}
+	return false
+}
+
 // MayHideWeakening reports whether a Gap record's period may have a loss of protection that the access chain lacks.
 // A recorder that was only absent or busy misses none: it later copies the numbered entries from the Lease, and
 // writes a separate Gap record if a number is missing.

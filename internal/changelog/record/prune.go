@@ -28,7 +28,7 @@ type Span struct {
 	// Last is the highest sequence number in the span.
 	Last  int64
 	Bytes int64
-	// Records counts the records, and Newest is the time of the newest one. They are set only for a segment.
+	// Records counts the records, and Newest is the last time that they describe. They are set only for a segment.
 	Records int
 	Newest  time.Time
 }

@@ -44,6 +44,8 @@ const (
 // ErrNoContent means that a record never had content, or that it was pruned or purged.
 var ErrNoContent = errors.New("the record has no content")
 
+var errContentPruned = fmt.Errorf("%w: it was pruned to keep the log within its limits", ErrNoContent)
+
 // chunk describes one of the Secrets whose data, concatenated, forms a group.
 type chunk struct {
 	version secretVersion
@@ -165,6 +167,24 @@ func (s *Store) writeFrame(ctx context.Context, f record.Fleet, g *group, frame 
 // Content reads the encoded content of a record from the cluster. It returns ErrNoContent if there is
 // none, and record.ErrContentModified if the stored content is not what the record signs.
 func (s *Store) Content(ctx context.Context, r *views.ChangeRecord) ([]byte, error) {
+	frames, err := s.Frames(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+
+	version, err := record.Extract(frames, int(r.Status.Content.Index))
+	if err == nil && record.Digest(version) == r.Status.Content.Digest {
+		return version, nil
+	}
+	if s.isContentPruned(r) { // only some of its chunks are deleted yet
+		return nil, errContentPruned
+	}
+	return nil, record.ErrContentModified
+}
+
+// Frames reads the group of a record's content, up to its own frame. It does not verify the frames. It returns
+// ErrNoContent if the group does not exist.
+func (s *Store) Frames(ctx context.Context, r *views.ChangeRecord) ([]byte, error) {
 	ref := r.Status.Content
 	if ref == nil {
 		return nil, fmt.Errorf("%w: %s", ErrNoContent, cmp.Or(r.Status.NoContent, "none was recorded"))
@@ -183,17 +203,15 @@ func (s *Store) Content(ctx context.Context, r *views.ChangeRecord) ([]byte, err
 		data = append(data, secret.Data[partContent]...)
 	}
 
-	version, err := record.Extract(data, int(ref.Index))
-	if err == nil && record.Digest(version) == ref.Digest {
-		return version, nil
-	}
-
-	prunedUpTo := s.chain(chainID{record.FleetOf(r), r.Status.Link.Chain}).cut().Content
 	switch {
-	case r.Status.Link.Sequence <= prunedUpTo:
-		return nil, fmt.Errorf("%w: it was pruned to keep the log within its limits", ErrNoContent)
-	case len(data) == 0:
-		return nil, fmt.Errorf("%w: it was purged from the log's namespace", ErrNoContent)
+	case len(data) > 0:
+		return record.CutAfter(data, int(ref.Index)), nil
+	case s.isContentPruned(r):
+		return nil, errContentPruned
 	}
-	return nil, record.ErrContentModified
+	return nil, fmt.Errorf("%w: it was purged from the log's namespace", ErrNoContent)
+}
+
+func (s *Store) isContentPruned(r *views.ChangeRecord) bool {
+	return r.Status.Link.Sequence <= s.chain(chainID{record.FleetOf(r), r.Status.Link.Chain}).cut().Content
 }

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -89,6 +90,16 @@ func (s *Store) usage(id chainID) record.Usage {
 		u.Segments = append(u.Segments, segment.span())
 	}
 
+	// A Deployed record describes the fleet until the next one, so its age counts from then. For example, a deployment of
+	// 100 days ago that was replaced yesterday is needed to tell what was served last week.
+	var replacedAt time.Time
+	for i, segment := range slices.Backward(c.segments) {
+		u.Segments[i].Newest = timeutil.Latest(u.Segments[i].Newest, replacedAt)
+		if at := slices.IndexFunc(segment.records, isDeployed); at >= 0 {
+			replacedAt = segment.records[at].Status.Time.Time
+		}
+	}
+
 	uses := lastUses(c)
 	sizes := map[int64]int64{} // the bytes of each group, by the sequence number of its last use
 	for _, chunk := range s.chunks {
@@ -102,6 +113,8 @@ func (s *Store) usage(id chainID) record.Usage {
 	}
 	return u
 }
+
+func isDeployed(r *views.ChangeRecord) bool { return r.Status.Type == views.ChangeDeployed }
 
 // pruneChain appends a Pruned record for the cut, and then deletes the segments up to it. If expired is set, it deletes
 // the whole chain without a record.

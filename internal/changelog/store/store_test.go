@@ -110,6 +110,22 @@ func TestPrune_DropsWholeGroupsBeforeRecords(t *testing.T) {
 	}
 }
 
+func TestPrune_KeepsWhatWasServedWithinMaxAge(t *testing.T) {
+	c := newCluster(t)
+	r := c.start()
+	r.add("abcdef")
+	c.now = c.now.Add(2 * c.limits.MaxAge)
+	r.add("g")
+
+	c.now = c.now.Add(c.limits.MaxAge - step)
+	c.check(r.Prune(t.Context(), always))
+	r.expect("defg(Pruned)")
+
+	c.now = c.now.Add(2 * step)
+	c.check(r.Prune(t.Context(), always))
+	r.expect("g(Pruned)(Pruned)")
+}
+
 func TestPrune_KeepsWhatIsServedUntilTheFleetIsGone(t *testing.T) {
 	never := func(record.Fleet) bool { return false }
 	c := newCluster(t)

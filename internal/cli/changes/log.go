@@ -125,6 +125,20 @@ func severalLogsError(logs []*Log) error {
 
 // Content fetches the content of a record, and checks it against the record's digest.
 func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*record.Content, error) {
+	raw, err := l.download(ctx, r, false)
+	if err != nil {
+		return nil, err
+	}
+
+	content, err := record.DecodeContent(raw, r.Status.Content.Digest)
+	if err != nil {
+		return nil, fmt.Errorf("verifying the content of record %s: %w", display.Printable(r.Name), err)
+	}
+	return content, nil
+}
+
+// download fetches the encoded content of a record, or the frames of its group. It verifies neither.
+func (l *Log) download(ctx context.Context, r *views.ChangeRecord, asFrames bool) ([]byte, error) {
 	missing := func(why string) error {
 		return fmt.Errorf("record %s %w: %s", display.Printable(r.Name), ErrNoContent, display.Printable(why))
 	}
@@ -135,19 +149,19 @@ func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*record.Conte
 		return nil, missing("content can only be read from the cluster")
 	}
 
-	raw, err := source.BodyOf(l.cluster.Subresource(l.Namespace, source.RecordViews, r.Name, "content").Do(ctx))
+	request := l.cluster.Subresource(l.Namespace, source.RecordViews, r.Name, "content")
+	if asFrames {
+		request.Param(record.FramesParameter, "true")
+	}
+
+	raw, err := source.BodyOf(request.Do(ctx))
 	switch {
 	case apierrors.IsNotFound(err), apierrors.IsGone(err):
 		return nil, missing(err.Error())
 	case err != nil:
 		return nil, l.cluster.WithContentAdvice(err, l.Namespace)
 	}
-
-	content, err := record.DecodeContent(raw, r.Status.Content.Digest)
-	if err != nil {
-		return nil, fmt.Errorf("verifying the content of record %s: %w", display.Printable(r.Name), err)
-	}
-	return content, nil
+	return raw, nil
 }
 
 // RecordList returns records in a form that source.Files can read.

@@ -72,21 +72,27 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 
 // IsAfter reports whether a record is newer than t. A time without a fraction includes that whole
 // second, so the time that is printed for a record selects it.
-func IsAfter(r *views.ChangeRecord, t time.Time) bool {
+func IsAfter(r *views.ChangeRecord, t time.Time) bool { return isLater(r.Status.Time.Time, t) }
+
+// isLater is like IsAfter, for any recorded time.
+func isLater(recorded, t time.Time) bool {
 	if t.Nanosecond() == 0 {
-		return r.Status.Time.Truncate(time.Second).After(t)
+		return recorded.Truncate(time.Second).After(t)
 	}
-	return r.Status.Time.After(t)
+	return recorded.After(t)
 }
 
 // recordName matches the end of a record's name: the date, the time, the chain's initial and the sequence number.
 // An example is "-20260301-120000-d42".
 var recordName = regexp.MustCompile(`-\d{8}-\d{6}-[a-z]\d{1,12}$`)
 
+// IsRecordName reports whether ref has the form of a record's name.
+func IsRecordName(ref string) bool { return recordName.MatchString(ref) }
+
 // IsRevision reports whether ref is a time or the name of a record, as opposed to a checkpoint.
 func IsRevision(ref string) bool {
 	_, err := ParseTime(ref, time.Time{})
-	return err == nil || recordName.MatchString(ref)
+	return err == nil || IsRecordName(ref)
 }
 
 // ReadRevision returns the output of the named record, or the output that was intended at a time. If
@@ -112,7 +118,7 @@ func (l *Log) RevisionOf(ctx context.Context, r *views.ChangeRecord) (*PastOutpu
 
 // findRevision selects the record for a name or a time, without reading its content.
 func findRevision(l *Log, ref string, now time.Time) (*PastOutput, error) {
-	if recordName.MatchString(ref) {
+	if IsRecordName(ref) {
 		i := slices.IndexFunc(l.Records, func(r *views.ChangeRecord) bool { return r.Name == ref })
 		if i < 0 {
 			return nil, fmt.Errorf("the change log of %s has no record %s", l, ref)
@@ -141,10 +147,7 @@ func revisionAt(l *Log, at, now time.Time) (*PastOutput, error) {
 	found := &PastOutput{Record: current, Time: at}
 	switch {
 	case next == nil:
-		isUpToDate := l.Intended != "" && l.Intended == current.Status.Checksum
-		if now.Sub(at) < recordingDelay && !isUpToDate {
-			found.Warnings = append(found.Warnings, fmt.Sprintf("a change in the last %s may not be recorded yet", recordingDelay))
-		}
+		found.Warnings = delayWarnings(l, current, at, now)
 	case current.Status.Content == nil && next.Status.Checksum == current.Status.Checksum:
 		found.Record = next // the content arrived late
 		if outcome := current.Status.Outcome; outcome == views.OutcomePending || outcome == views.OutcomeRefused {
@@ -163,14 +166,30 @@ func revisionAt(l *Log, at, now time.Time) (*PastOutput, error) {
 		found.Warnings = append(found.Warnings, text)
 	}
 
-	found.Warnings = append(found.Warnings, gapWarnings(l, current, at)...)
+	found.Warnings = append(found.Warnings, gapWarnings(l, current, at, at)...)
 	return found, nil
 }
 
-// gapWarnings describes each gap that overlaps the period from a record to a later time.
-func gapWarnings(l *Log, current *views.ChangeRecord, at time.Time) (warnings []string) {
+// delayWarnings has a warning if a time is so recent that the newest Deployed record may not describe it.
+func delayWarnings(l *Log, newest *views.ChangeRecord, at, now time.Time) []string {
+	isUpToDate := l.Intended != "" && l.Intended == newest.Status.Checksum
+	if now.Sub(at) >= recordingDelay || isUpToDate {
+		return nil
+	}
+	return []string{fmt.Sprintf("a change in the last %s may not be recorded yet", recordingDelay)}
+}
+
+// gapWarnings describes each gap that may hide what was served in a period. current is the first Deployed record for that period.
+func gapWarnings(l *Log, current *views.ChangeRecord, from, until time.Time) (warnings []string) {
 	for _, r := range l.Records {
-		if gap := r.Status.Gap; mayHideDeployments(r) && !gap.From.After(at) && !IsAfter(current, gap.To.Time) {
+		if !mayHideDeployments(r) {
+			continue
+		}
+
+		gap := r.Status.Gap
+		isSuperseded := IsAfter(current, gap.To.Time) && from.After(gap.To.Time)
+		hasCaughtUp := record.CatchesUp(&r.Status.Change) && from.Sub(gap.To.Time) > recordingDelay
+		if !gap.From.After(until) && !isSuperseded && !hasCaughtUp {
 			warnings = append(warnings, "changes may be missing "+describeGap(gap))
 		}
 	}
@@ -194,18 +213,29 @@ func reportsLostRecords(r *views.ChangeRecord) bool {
 	return r.Status.Type == views.ChangeGap && r.Status.Reason == record.ReasonRecordsLost
 }
 
-// deploymentsAround returns the last Deployed record up to a time, and the next one if there is
-// one. It returns an error if a record between them is missing or has failed verification.
-func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord, err error) {
+// deploymentsChain returns the records of that chain, sorted by their sequence numbers.
+func (l *Log) deploymentsChain() []*views.ChangeRecord {
 	chain := slices.DeleteFunc(slices.Clone(l.Records), func(r *views.ChangeRecord) bool {
 		return r.Status.Link.Chain != views.ChainDeployments
 	})
 	slices.SortFunc(chain, compareLinks)
+	return chain
+}
+
+// isBrokenAt reports whether a record of a chain has failed verification, or follows missing records.
+func isBrokenAt(chain []*views.ChangeRecord, i int) bool {
+	r := chain[i]
+	followsMissing := i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
+	return reportsLostRecords(r) || r.Status.Type == views.ChangeUnverified || followsMissing
+}
+
+// deploymentsAround returns the last Deployed record up to a time, and the next one if there is
+// one. It returns an error if a record between them is missing or has failed verification.
+func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord, err error) {
+	chain := l.deploymentsChain()
 	broken := false // whether the chain is damaged after current
 	for i, r := range chain {
-		followsMissing := i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
-		breaksChain := reportsLostRecords(r) || r.Status.Type == views.ChangeUnverified || followsMissing
-		broken = broken || breaksChain
+		broken = broken || isBrokenAt(chain, i)
 		if r.Status.Type != views.ChangeDeployed {
 			continue
 		}
@@ -237,6 +267,9 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 func (r *PastOutput) String() string {
 	return display.Printable(fmt.Sprintf("record %s, checksum %.8s", r.Record.Name, r.content.Checksum))
 }
+
+// Content returns the recorded content, which must not be modified.
+func (r *PastOutput) Content() *record.Content { return r.content }
 
 // File returns the file at path, or the configuration if path is empty.
 func (r *PastOutput) File(path string) ([]byte, error) {

@@ -38,7 +38,7 @@ func ServedRoutesOf(r *Report) (all []*views.ServedRoute, omitted error) {
 
 // routesFromCheckpoints computes the views of all fleets. An object that several fleets serve gets one merged view.
 func routesFromCheckpoints(r *Report) (all []*views.ServedRoute, omitted error) {
-	byObject := map[model.Object]*views.ServedRoute{}
+	byObject := RouteSet{}
 	for _, intent := range r.Intents {
 		entries, err := entriesOf(r, intent)
 		if err != nil {
@@ -46,25 +46,37 @@ func routesFromCheckpoints(r *Report) (all []*views.ServedRoute, omitted error) 
 				fmt.Errorf("fleet %s/%s: %w", display.Printable(intent.Namespace), display.Printable(intent.Name), err))
 		}
 
-		for _, e := range entries {
-			e.Status.Namespace = intent.Namespace
-			e.Status.Name = intent.Name
-			v := cmp.Or(byObject[e.Object], &views.ServedRoute{})
-			v.Namespace = e.Object.Namespace
-			v.Name = e.Object.RowName()
-			hosts := served.MergeHosts(v.Status.Hosts, e.Hosts)
-			v.Status = served.Merge(append(v.Status.Fleets, e.Status))
-			v.Status.Hosts = hosts
-			v.Status.Kind = e.Object.Kind
-			v.Status.ObjectUID = types.UID(e.UID)
-			byObject[e.Object] = v
-		}
+		byObject.Add(intent.Namespace, intent.Name, entries)
 	}
+	return byObject.Sorted(), omitted
+}
 
-	for _, o := range slices.SortedFunc(maps.Keys(byObject), model.ByRowName) {
-		all = append(all, byObject[o])
+// RouteSet merges the entries of several fleets into one view for each object.
+type RouteSet map[model.Object]*views.ServedRoute
+
+// Add adds the entries of one fleet.
+func (s RouteSet) Add(namespace, template string, entries []served.Entry) {
+	for _, e := range entries {
+		e.Status.Namespace = namespace
+		e.Status.Name = template
+		v := cmp.Or(s[e.Object], &views.ServedRoute{})
+		v.Namespace = e.Object.Namespace
+		v.Name = e.Object.RowName()
+		hosts := served.MergeHosts(v.Status.Hosts, e.Hosts)
+		v.Status = served.Merge(append(v.Status.Fleets, e.Status))
+		v.Status.Hosts = hosts
+		v.Status.Kind = e.Object.Kind
+		v.Status.ObjectUID = types.UID(e.UID)
+		s[e.Object] = v
 	}
-	return all, omitted
+}
+
+// Sorted returns the views, sorted by namespace and name.
+func (s RouteSet) Sorted() (all []*views.ServedRoute) {
+	for _, o := range slices.SortedFunc(maps.Keys(s), model.ByRowName) {
+		all = append(all, s[o])
+	}
+	return all
 }
 
 // entriesOf evaluates a fleet's current checkpoint. It returns both entries and an error if that checkpoint may be out of date.

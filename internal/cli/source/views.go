@@ -363,15 +363,19 @@ func (c *Cluster) Records(ctx context.Context, template string) ([]*views.Change
 
 // RecordsSince is like Records, but omits the verified records before a time that is not zero.
 func (c *Cluster) RecordsSince(ctx context.Context, template string, since time.Time) ([]*views.ChangeRecord, error) {
-	selected := fields.Set{}
-	if template != "" {
-		selected[views.FieldTemplateName] = template
+	if since.IsZero() {
+		return c.SelectRecords(ctx, template)
 	}
-	if !since.IsZero() {
-		selected[views.FieldTime] = views.Since(since)
+	return c.SelectRecords(ctx, template, fields.OneTermEqualSelector(views.FieldTime, views.Since(since)))
+}
+
+// SelectRecords is like Records, but returns only the records that match all terms.
+func (c *Cluster) SelectRecords(ctx context.Context, template string, terms ...fields.Selector) ([]*views.ChangeRecord, error) {
+	if template != "" {
+		terms = append([]fields.Selector{fields.OneTermEqualSelector(views.FieldTemplateName, template)}, terms...)
 	}
 
-	options := metav1.ListOptions{Limit: viewPageSize, FieldSelector: fields.SelectorFromSet(selected).String()}
+	options := metav1.ListOptions{Limit: viewPageSize, FieldSelector: fields.AndSelectors(terms...).String()}
 	records, err := selectViews[views.ChangeRecord](ctx, c, RecordViews, options)
 
 	// Drop the records of other namespaces here. Their signatures are valid too, so verification would accept them.

@@ -59,6 +59,12 @@ var noSite = &rows.Site{}
 // New returns the table of a plan's maps.
 func New(maps rows.Maps) *Table { return newTable(maps, func(string) bool { return true }) }
 
+// NewPartial returns a table with only some sites, by their keys in rows.Maps.Sites. It can judge the served paths of
+// their Ingresses, which depend on no other site.
+func NewPartial(maps rows.Maps, sites map[string]bool) *Table {
+	return newTable(maps, func(site string) bool { return sites[site] })
+}
+
 func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
 	t := &Table{
 		sites:  maps.Sites(wanted),

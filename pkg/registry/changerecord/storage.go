@@ -22,6 +22,7 @@ type Log interface {
 	// Check returns an error if the cached records of a namespace cannot be served, and a warning if they are damaged.
 	Check(ctx context.Context, namespace string) (warning string, err error)
 	Content(ctx context.Context, record *views.ChangeRecord) ([]byte, error)
+	Frames(ctx context.Context, record *views.ChangeRecord) ([]byte, error)
 	PublicKeys() ([]byte, error)
 	Attest(v *views.RetainedCheckpoint, subject string) (views.Envelope, error)
 }

@@ -50,14 +50,20 @@ func (s *Storage) Resources(checkpoints rest.Getter) map[string]rest.Storage {
 	}
 }
 
-// content returns the bytes whose digest the record signs.
-func (s *Storage) content(ctx context.Context, name string, _ url.Values) ([]byte, error) {
+// content returns the bytes whose digest the record signs. With the query parameter record.FramesParameter, it returns the
+// stored frames, from which a client extracts those bytes for this record and for the earlier ones of its group.
+func (s *Storage) content(ctx context.Context, name string, query url.Values) ([]byte, error) {
 	found, err := s.Get(ctx, name, nil)
 	if err != nil {
 		return nil, err
 	}
 
-	raw, err := s.log.Content(ctx, found.(*views.ChangeRecord))
+	read := s.log.Content
+	if query.Get(record.FramesParameter) == "true" {
+		read = s.log.Frames
+	}
+
+	raw, err := read(ctx, found.(*views.ChangeRecord))
 	if errors.Is(err, store.ErrNoContent) {
 		return nil, newNotFound(name, err.Error())
 	}

@@ -44,6 +44,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	requireOwnCluster(t)
 	current := splitRelease(t, shippedManifests(t), "")
 	previous := splitRelease(t, kubectl(t, "", "kustomize", filepath.Join(*upgradeFrom, "test/integration/outages/testdata/install")), previousPrograms)
+	kubectl(t, "", "apply", "--server-side", "-f", changeLogComponent+"/namespace.yaml", "-f", changeLogComponent+"/rbac.yaml")
 	applyManifests(t, previous.controlPlane+previous.proxies+previous.template)
 	suite := newSuite(t)
 
@@ -89,6 +90,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.put(ingresses, later.manifest())
 		s.await("a change is served after the upgrade", s.served(later))
 		s.currentCheckpoint()
+		newRecord := s.awaitRecordOfThisRelease()
 
 		s.rollBack(beforeUpgrade, s.served(shop), "--reopen") // the releases have different rules
 		s.awaitNotServed(later)
@@ -101,6 +103,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.serve(s.newSite(bystander, "downgraded"))
 		s.currentCheckpoint()
 		s.expectPreviousReleaseFindsNoDamage()
+		s.expectPreviousReleaseVerifiesLog(newRecord)
 		return func() {}
 	})
 
@@ -122,13 +125,17 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	suite.run(t, "ProxiesFirst", inOrder(current.proxies, current.controlPlane, previous.proxies, previous.controlPlane))
 }
 
-// splitRelease sorts manifests into their parts. Unless path is empty, it becomes the PATH of all containers.
+// splitRelease sorts manifests into their parts, and turns the change log on. Unless path is empty, it becomes the PATH
+// of all containers.
 func splitRelease(t *testing.T, manifests, path string) (r releaseManifests) {
 	t.Helper()
 	const separator = "\n---\n"
 	for manifest := range strings.SplitSeq(manifests, separator) {
 		var o metav1.PartialObjectMetadata
 		must(t, yaml.Unmarshal([]byte(manifest), &o))
+		if o.Kind == "Deployment" && o.Name == apiServerWorkload.deployment {
+			manifest = withChangeLog(t, manifest)
+		}
 		if o.Kind == "Deployment" && path != "" {
 			manifest = withPath(t, manifest, path)
 		}

@@ -42,20 +42,35 @@ func MayExpireBy(v *views.ServedRoute, t time.Time) bool {
 // In a blocked or pinned fleet, they show what is served, and not what resuming would open. Only the edits that the leader
 // reports as held or waiting are marked. The command then warns, and exits with 2.
 func Print(out io.Writer, all []*views.ServedRoute, format string, now time.Time) error {
+	return printWithout(out, all, format, now)
+}
+
+// printWithout is like Print, but omits the named columns.
+func printWithout(out io.Writer, all []*views.ServedRoute, format string, now time.Time, omitted ...string) error {
 	if len(all) == 0 && display.IsTable(format) {
 		_, err := fmt.Fprintln(out, "No Ingresses or routes found.")
 		return err
 	}
 
-	table := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
-	for i, column := range table.ColumnDefinitions {
+	table := &metav1.Table{}
+	for _, column := range columns.Definitions {
 		if column.Name == "Hosts" {
-			table.ColumnDefinitions[i].Priority = 0
+			column.Priority = 0
+		}
+		if !slices.Contains(omitted, column.Name) {
+			table.ColumnDefinitions = append(table.ColumnDefinitions, column)
 		}
 	}
 
 	for _, v := range all {
-		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: columns.Cells(v, now)})
+		row := metav1.TableRow{Object: runtime.RawExtension{Object: v}}
+		for i, cell := range columns.Cells(v, now) {
+			if !slices.Contains(omitted, columns.Definitions[i].Name) {
+				row.Cells = append(row.Cells, cell)
+			}
+		}
+
+		table.Rows = append(table.Rows, row)
 	}
 	return display.PrintTable(out, table, format, true)
 }
