@@ -60,8 +60,8 @@ const routesExamples = `  # Show what serves a host, and what is wrong with it
   # List what may be public in all fleets
   %[1]s routes -A --public
 
-  # List what may have been public at any time of one day
-  %[1]s routes -n edge --public --at 2026-03-03T00:00:00Z --until 2026-03-04T00:00:00Z
+  # List what may have been public at any time of one day, a week ago
+  %[1]s routes -n edge --public --at 7d --until 6d
 
   # Show the routes and problems that a backup contains
   %[1]s routes -f edge.yaml -o yaml`

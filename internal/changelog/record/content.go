@@ -83,6 +83,10 @@ func (c *Content) Encode(salt [16]byte) []byte {
 	}
 
 	out := appendRow(make([]byte, 0, size), tagHeader, c.Checksum, c.Shape, salt[:])
+	if c.Template != "" {
+		out = appendRow(out, tagVersion, templateKey, "", string(c.Template))
+	}
+
 	for _, path := range slices.Sorted(maps.Keys(c.Files)) {
 		out = appendRow(out, tagFile, path, "", c.Files[path])
 	}
@@ -97,10 +101,6 @@ func (c *Content) Encode(salt [16]byte) []byte {
 
 	for _, path := range slices.Sorted(maps.Keys(c.Versions)) {
 		out = appendRow(out, tagVersion, path, "", c.Versions[path])
-	}
-
-	if c.Template != "" {
-		out = appendRow(out, tagVersion, templateKey, "", string(c.Template))
 	}
 	return out
 }
@@ -144,7 +144,7 @@ func decodeContent(raw []byte, digest string, withLists bool) (*Content, error) 
 
 		isListEntry := tag == tagRoute || tag == tagCertificate || tag == tagVersion
 		if isListEntry && !withLists {
-			continue
+			break // Encode writes the lists last
 		}
 
 		switch tag {

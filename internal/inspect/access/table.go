@@ -60,15 +60,24 @@ var noSite = &rows.Site{}
 func New(maps rows.Maps) *Table { return newTable(maps, func(string) bool { return true }) }
 
 // NewPartial returns a table with only some sites, by their keys in rows.Maps.Sites. It can judge the served paths of
-// their Ingresses, which depend on no other site.
-func NewPartial(maps rows.Maps, sites map[string]bool) *Table {
-	return newTable(maps, func(site string) bool { return sites[site] })
+// their Ingresses, which depend on no other site. The table of a similar output saves work, and may be nil.
+func NewPartial(maps rows.Maps, sites map[string]bool, similar *Table) *Table {
+	checks := rows.CheckReader{Maps: maps}
+	if similar != nil {
+		checks = similar.checks.ReaderFor(maps)
+	}
+	return newTableWith(checks, func(site string) bool { return sites[site] })
 }
 
 func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
+	return newTableWith(rows.CheckReader{Maps: maps}, wanted)
+}
+
+func newTableWith(checks rows.CheckReader, wanted func(host string) bool) *Table {
+	maps := checks.Maps
 	t := &Table{
 		sites:  maps.Sites(wanted),
-		checks: rows.CheckReader{Maps: maps},
+		checks: checks,
 		cache:  map[hostRoute]*Access{},
 		splits: sync.OnceValue(maps.Splits),
 	}

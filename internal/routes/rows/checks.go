@@ -57,6 +57,16 @@ type CheckReader struct {
 	protected *protectedIndex
 }
 
+// ReaderFor returns a new reader for other maps. It shares the index of the settings if they are equal.
+func (r *CheckReader) ReaderFor(other Maps) CheckReader {
+	next := CheckReader{Maps: other}
+	isEqual := func(file string) bool { return slices.Equal(r.Maps[file].Entries, other[file].Entries) }
+	if isEqual(SettingsMap) && isEqual(SourcesMap) {
+		next.byID = r.byID
+	}
+	return next
+}
+
 // rowsOf returns the rows of an ID, with "ID|" removed from their keys. The first call builds the index.
 func (r *CheckReader) rowsOf(id string) []plan.MapEntry {
 	if r.byID == nil {

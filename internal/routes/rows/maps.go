@@ -2,6 +2,7 @@ package rows
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -58,12 +59,23 @@ func (m Maps) AreOfLibrary() bool {
 
 // Routes yields each route, with the key of its site in Sites.
 func (m Maps) Routes(yield func(string, Route) bool) {
-	for _, file := range routeMaps {
-		for _, row := range m[file].Entries {
-			host, _ := splitKey(row.Key)
-			for c := range Choices(row.Value) {
-				if !yield(host, ReadRoute(c.Route)) {
-					return
+	m.RoutesOf(func(string) bool { return true })(yield)
+}
+
+// RoutesOf is like Routes, for the wanted sites.
+func (m Maps) RoutesOf(wanted func(site string) bool) iter.Seq2[string, Route] {
+	return func(yield func(string, Route) bool) {
+		for _, file := range routeMaps {
+			for _, row := range m[file].Entries {
+				host, _ := splitKey(row.Key)
+				if !wanted(host) {
+					continue
+				}
+
+				for c := range Choices(row.Value) {
+					if !yield(host, ReadRoute(c.Route)) {
+						return
+					}
 				}
 			}
 		}

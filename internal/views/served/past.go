@@ -24,6 +24,8 @@ type Past struct {
 	entries map[model.Object]*Entry
 	// last is the previous output. Consecutive outputs are nearly equal, so only their differences are evaluated.
 	last pastOutput
+	// placements has an element for each route of the last output.
+	placements []placement
 }
 
 // pastOutput holds the maps of one output.
@@ -31,9 +33,9 @@ type pastOutput struct {
 	// files has the text of each map.
 	files map[string][]byte
 	maps  rows.Maps
-	// placements has an element for each route in the maps.
-	placements []placement
-	isCustom   bool
+	// table may have only some of the sites.
+	table    *access.Table
+	isCustom bool
 }
 
 // placement says that an object has a path in a site, which is a key of rows.Maps.Sites.
@@ -59,9 +61,9 @@ func (p *Past) Add(files map[string][]byte, isCustom bool) (isListed bool, err e
 	}
 
 	splits := next.maps.Splits()
-	next.placements = placementsIn(next.maps, splits)
-	objects := p.objectsToEvaluate(&next)
-	l := loader{table: next.tableFor(objects), splits: splits, tls: &tlsIndex{}, routesLeft: maxAllRoutes}
+	objects := p.updatePlacements(&next, splits)
+	next.table = p.tableFor(next.maps, objects)
+	l := loader{table: next.table, splits: splits, tls: &tlsIndex{}, routesLeft: maxAllRoutes}
 	paths := l.pathsByObject()
 
 	// The work and the number of routes are limited, so the order matters.
@@ -102,49 +104,56 @@ func (o *pastOutput) next(files map[string][]byte) (next pastOutput, differs boo
 	return next, len(changed) > 0 || len(next.files) != len(o.files), err
 }
 
-// placementsIn lists where each object has paths. A canary Ingress has those whose traffic it splits.
-func placementsIn(m rows.Maps, splits map[string][]rows.Split) (all []placement) {
-	for site, route := range m.Routes {
-		if route.Namespace == "" {
+// changedSites returns a test for the sites whose routes or settings may differ in the next output.
+func (o *pastOutput) changedSites(next *pastOutput) (hasChanged func(site string) bool) {
+	changesAll := o.maps == nil || o.isCustom != next.isCustom
+	for _, path := range append([]string{rows.ProtectedMatchesMap}, rows.TableScanMaps...) { // ChangedHosts ignores these
+		changesAll = changesAll || !bytes.Equal(o.files[path], next.files[path])
+	}
+	if changesAll {
+		return func(string) bool { return true }
+	}
+
+	changed := rows.ChangedHosts(o.maps, next.maps)
+	return func(site string) bool { return changed[site] }
+}
+
+// updatePlacements moves p.placements on to the next output, and returns the objects whose entry that output can change.
+func (p *Past) updatePlacements(next *pastOutput, splits map[string][]rows.Split) sets.Set[model.Object] {
+	hasChanged := p.last.changedSites(next)
+	objects := sets.New[model.Object]()
+
+	// Losing a path can open an object too. For example, its public redirect counts once it has no route to a Service.
+	kept := p.placements[:0]
+	for _, at := range p.placements {
+		if hasChanged(at.site) {
+			objects.Insert(at.object)
 			continue
 		}
 
-		all = append(all, placement{route.Object(), site})
+		// A route of another site can take the requests of a Gateway's route, and so bypass its protection.
+		if at.object.Kind != model.KindIngress && !p.isFullyPublic(at.object) {
+			objects.Insert(at.object)
+		}
+
+		kept = append(kept, at)
+	}
+	p.placements = kept
+
+	place := func(o model.Object, site string) {
+		p.placements = append(p.placements, placement{o.Clone(), strings.Clone(site)})
+		objects.Insert(o)
+	}
+	for site, route := range next.maps.RoutesOf(hasChanged) {
+		if route.Namespace != "" {
+			place(route.Object(), site)
+		}
+
+		// A canary Ingress has the paths whose traffic it splits.
 		for _, split := range splits[route.PathID] {
 			if split.IsCanary() {
-				all = append(all, placement{route.Object().Sibling(model.KindIngress, split.Object().Name), site})
+				place(route.Object().Sibling(model.KindIngress, split.Object().Name), site)
 			}
-		}
-	}
-	return all
-}
-
-// objectsToEvaluate returns the objects whose entry the next output can change.
-func (p *Past) objectsToEvaluate(next *pastOutput) sets.Set[model.Object] {
-	last := &p.last
-	changesAll := last.maps == nil || last.isCustom != next.isCustom
-	for _, path := range append([]string{rows.ProtectedMatchesMap}, rows.TableScanMaps...) { // ChangedHosts ignores these
-		changesAll = changesAll || !bytes.Equal(last.files[path], next.files[path])
-	}
-
-	var changed map[string]bool
-	if !changesAll {
-		changed = rows.ChangedHosts(last.maps, next.maps)
-	}
-
-	objects := sets.New[model.Object]()
-	for _, at := range next.placements {
-		// A route of another site can take the requests of a Gateway's route, and so bypass its protection.
-		dependsOnOthers := at.object.Kind != model.KindIngress && !p.isFullyPublic(at.object)
-		if changesAll || changed[at.site] || dependsOnOthers {
-			objects.Insert(at.object)
-		}
-	}
-
-	// Losing a path can also open an object. For example, its public redirect counts once it has no route to a Service.
-	for _, at := range last.placements {
-		if changed[at.site] {
-			objects.Insert(at.object)
 		}
 	}
 	return objects
@@ -157,19 +166,19 @@ func (p *Past) isFullyPublic(o model.Object) bool {
 }
 
 // tableFor returns a table that can judge all paths of some objects.
-func (o *pastOutput) tableFor(objects sets.Set[model.Object]) *access.Table {
+func (p *Past) tableFor(m rows.Maps, objects sets.Set[model.Object]) *access.Table {
 	sites := map[string]bool{}
-	for _, at := range o.placements {
+	for _, at := range p.placements {
 		if !objects.Has(at.object) {
 			continue
 		}
 		if at.object.Kind != model.KindIngress {
-			return access.New(o.maps)
+			return access.New(m)
 		}
 
 		sites[at.site] = true
 	}
-	return access.NewPartial(o.maps, sites)
+	return access.NewPartial(m, sites, p.last.table)
 }
 
 // loadPastEntry is like loadEntry, but keeps only what the rows prove.

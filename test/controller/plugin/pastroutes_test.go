@@ -244,7 +244,7 @@ func (s *recordedFleet) expectPeriodsCombineInstants() {
 	}
 }
 
-// These changes open an object without touching the rows that it still has.
+// An open route for one host takes the requests of a protected route for its wildcard, whose rows do not change.
 func TestRoutesAt_PeriodSeesIndirectOpenings(t *testing.T) {
 	runRecorded(t, func(t *testing.T, s *recordedFleet) {
 		const route = `{metadata: {annotations: {%s}}, spec: {parentRefs: [{namespace: edge, name: public}], hostnames: [%q],
@@ -257,12 +257,13 @@ func TestRoutesAt_PeriodSeesIndirectOpenings(t *testing.T) {
 		s.PutYAML("HTTPRoute", "shop/one", fmt.Sprintf(route, "", "a.shop.example"))
 		Pass(time.Minute)
 
-		past, err := s.read(changes.Period{From: before, Until: time.Now()})
-		s.Must(err)
-		got, _ := accessOf(past.Routes)
-		first, _ := s.read(changes.Period{From: before, Until: before})
-		a, _ := accessOf(first.Routes)
-		t.Log(a, got)
+		for until, want := range map[time.Time]views.Access{before: views.AccessRestricted, time.Now(): views.AccessPublic} {
+			past, err := s.read(changes.Period{From: before, Until: until})
+			s.Must(err)
+			if got, _ := accessOf(past.Routes); got["shop/httproute:all"] != want {
+				t.Errorf("access until %s = %v, want shop/httproute:all to be %s", until, got, want)
+			}
+		}
 	})
 }
 
