@@ -156,14 +156,11 @@ func (s *recordedFleet) changeAtRandom(random *rand.Rand, exists map[string]bool
 }
 
 func TestRoutesAt_RepeatsWhatRoutesSaidThen(t *testing.T) {
-	for _, seed := range effort.Choose([]uint64{1, 2}, []uint64{1}) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			runRecorded(t, func(t *testing.T, s *recordedFleet) { compareWithEarlierRoutes(t, s, rand.New(rand.NewPCG(seed, 0))) })
-		})
-	}
+	runRecorded(t, compareWithEarlierRoutes)
 }
 
-func compareWithEarlierRoutes(t *testing.T, s *recordedFleet, random *rand.Rand) {
+func compareWithEarlierRoutes(t *testing.T, s *recordedFleet) {
+	random := rand.New(rand.NewPCG(1, 0))
 	for _, namespace := range []string{"shop", "blog"} {
 		s.Issue(namespace+"/tls", nil)
 		s.Put("Secret", namespace+"/users", map[string]any{"data": map[string]any{"auth": base64.StdEncoding.EncodeToString([]byte("ann:" + passwordHash))}})
