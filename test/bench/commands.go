@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// The passes of the commands benchmark. Each runs the rows that name it, and the first runs all of them.
+// The passes of the commands benchmark. Each runs the rows that name it, and the first runs all that need no busy day.
 const (
 	passPlain      = "plain"
 	passViewer     = "viewer"
@@ -43,7 +43,7 @@ func (s *commandSettings) addFlags() {
 // rowsOf returns the selected rows of a pass.
 func (s *commandSettings) rowsOf(pass string) []commandRow {
 	return slices.DeleteFunc(commandRows(), func(row commandRow) bool {
-		isInPass := pass == passPlain || slices.Contains(row.passes, pass)
+		isInPass := pass == passPlain && !row.needsBusyDay || slices.Contains(row.passes, pass)
 		return !isInPass || !s.rows.MatchString(pass+": "+row.line)
 	})
 }
@@ -59,6 +59,8 @@ type commandRow struct {
 	isPublished bool
 	// isPaged ends the command after its first screen, and isPinned runs it while the fleet is paused.
 	isPaged, isPinned bool
+	// needsBusyDay calls recordBusyDay first. That changes the log, so such rows come last.
+	needsBusyDay bool
 
 	// The targets of the plain pass. Zero means none.
 	maxYardsticks float64
@@ -109,6 +111,8 @@ func commandRows() []commandRow {
 		{line: "rollback", passes: remote, maxYardsticks: 1},
 		{line: "rollback OLDER --dry-run", passes: slices.Concat(remote, log)},
 		{line: "resume --dry-run", passes: []string{passHTTPRoutes}, isPinned: true, maxYardsticks: 1.5},
+		{line: "routes --at DAY-END", passes: log, needsBusyDay: true, maxYardsticksWithFullLog: 0.5},
+		{line: "routes --at DAY-START --until DAY-END", passes: log, needsBusyDay: true, maxYardsticksWithFullLog: 2},
 	}
 }
 
@@ -129,6 +133,8 @@ type commandsRun struct {
 	// extraFlags are passed to every command of the current pass.
 	extraFlags []string
 	yardstick  time.Duration
+	// dayStart and dayEnd are the times of the first and the last record of recordBusyDay, or empty.
+	dayStart, dayEnd string
 }
 
 // measureCommands times commands against one growing fleet of ordinary applications. Only the plain pass runs at every
@@ -208,6 +214,11 @@ func (r *commandsRun) runPass(ctx context.Context, pass string, prepare func(con
 }
 
 func (r *commandsRun) measureRow(ctx context.Context, pass string, row commandRow) (err error) {
+	if row.needsBusyDay && r.dayEnd == "" {
+		if err := r.recordBusyDay(ctx); err != nil {
+			return fmt.Errorf("recording a busy day: %w", err)
+		}
+	}
 	if row.isPinned {
 		if err := r.runPlugin(ctx, "pause"); err != nil {
 			return err
