@@ -31,8 +31,10 @@ type Status struct {
 	UnknownNamespaces []string `json:"unknown_namespaces,omitempty"`
 	// LimitedNamespaces have endpoints that get no requests because of a limit.
 	LimitedNamespaces []string `json:"limited_namespaces,omitempty"`
-	// Unreachable has the backends with endpoints to which HAProxy cannot connect.
+	// Unreachable has the backends with endpoints, and the authentication servers, that no request can reach.
 	Unreachable unreachable.List `json:"unreachable,omitzero"`
+	// Failing has the others whose recent requests have all failed. A visitor can cause that.
+	Failing unreachable.List `json:"failing,omitzero"`
 }
 
 // Validate returns an error if the status exceeds its limits, or lists an invalid namespace.
@@ -45,5 +47,5 @@ func (s *Status) Validate() error {
 			return errors.New("the status lists too many or invalid namespaces")
 		}
 	}
-	return s.Unreachable.Validate()
+	return errors.Join(s.Unreachable.Validate(), s.Failing.Validate())
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -73,7 +74,8 @@ func requestEverySecond(t *testing.T, p ingressProxy, count int, timeouts map[st
 // unreachableServices returns "TLS" or "TCP" for each listed Service. Every backend counts as having endpoints.
 func (p *meteredPod) unreachableServices() map[string]string {
 	found := map[string]string{}
-	for _, b := range p.metrics.Failures.List(func(string) bool { return true }).Backends {
+	unreached, _ := p.metrics.Failures.List(func(string) []netip.AddrPort { return make([]netip.AddrPort, 1) })
+	for _, b := range unreached.Backends {
 		service, _, _ := strings.Cut(rows.ServicePortIn("shop", b.Name), ":")
 		found[service] = "TCP"
 		if b.TLS {
@@ -106,7 +108,7 @@ func TestIngressLibrary_LinesShowUnreachablePods(t *testing.T) {
 		"defaults":    {want: current},
 		"fewest logs": {settings: []string{"accessLog.enabled: false", "traffic.outlierDetection: false"}, want: current},
 		"lines of 0.1.0": {
-			edits: []string{"> %[bc_err_name]", "", "http-request set-log-level warning", ""},
+			edits: []string{">%[var(txn.auth.outcome)]> %[bc_err_name]", "", "http-request set-log-level warning", ""},
 			want:  map[string]string{"wrong-port": "TCP", "policy-port": "TCP", "wrong-ca": "TCP", "wrong-name": "TCP", "no-tls": "TCP"},
 		},
 	} {

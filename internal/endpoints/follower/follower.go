@@ -44,15 +44,15 @@ type Config struct {
 	// Limited, if set, returns more namespaces that exceed their limit on servers, for example because several backends
 	// name the same Service port. It must not block.
 	Limited func() []string
-	// Unreachable, if set, provides Status.Unreachable. It must not block.
-	Unreachable func() unreachable.List
+	// Failures, if set, provides Status.Unreachable and Status.Failing. It must not block.
+	Failures func() (unreached, failing unreachable.List)
 }
 
 // Follower receives endpoints from senders. It is safe for concurrent use.
 type Follower struct {
 	unappliedFor func() time.Duration
 	limited      func() []string
-	unreachable  func() unreachable.List
+	failures     func() (unreached, failing unreachable.List)
 
 	mu          sync.Mutex
 	table       *table
@@ -65,7 +65,7 @@ type Follower struct {
 // New returns a Follower without a subscription.
 func New(config Config) *Follower {
 	f := &Follower{
-		unappliedFor: config.UnappliedFor, limited: config.Limited, unreachable: config.Unreachable, confirmedAt: config.ConfirmedAt,
+		unappliedFor: config.UnappliedFor, limited: config.Limited, failures: config.Failures, confirmedAt: config.ConfirmedAt,
 		table: newTable(config.Stored, time.Now()), answered: make(chan struct{}),
 	}
 	if f.confirmedAt.IsZero() {
@@ -163,8 +163,8 @@ func (f *Follower) Status() endpoints.Status {
 	if f.unappliedFor != nil {
 		status.UnappliedFor = f.unappliedFor()
 	}
-	if f.unreachable != nil {
-		status.Unreachable = f.unreachable()
+	if f.failures != nil {
+		status.Unreachable, status.Failing = f.failures()
 	}
 	if f.limited != nil {
 		names := slices.Compact(slices.Sorted(slices.Values(append(status.LimitedNamespaces, f.limited()...))))

@@ -80,6 +80,8 @@ type LeaderReport struct {
 	EmptyBackends []string `json:"emptyBackends,omitempty"`
 	// Unreachable sums the lists of the Ready pods, and waits for the next periodic report too. Ignore it once the report has expired.
 	Unreachable unreachable.List `json:"unreachable,omitzero"`
+	// Failing is like Unreachable, for the lists in endpoints.Status.Failing.
+	Failing unreachable.List `json:"failing,omitzero"`
 
 	// Drift lists the recent findings of the agents, oldest first.
 	Drift []Drift `json:"drift,omitempty"`
@@ -256,6 +258,7 @@ func (r *LeaderReport) bound() {
 	r.Waiting = firstListed(r.Waiting, &r.OmittedWaiting)
 	r.EmptyBackends = firstBackends(r.EmptyBackends)
 	r.Unreachable = r.Unreachable.Bounded()
+	r.Failing = r.Failing.Bounded()
 	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
 	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
 	r.Drift = slices.Clone(r.Drift[max(0, len(r.Drift)-MaxListed):])

@@ -1,5 +1,5 @@
-// Package unreachable defines the list of backends that have endpoints, but to whose pods the proxies cannot connect.
-// Each agent sends its own list, and the leader's report has their sum. The package is pure.
+// Package unreachable defines the lists of backends that have endpoints, but whose requests all fail.
+// Each agent sends its own lists, and the leader's report has their sums. The package is pure.
 package unreachable
 
 import (
@@ -12,23 +12,27 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
-// MaxListed bounds a List. That keeps it below 35 KiB as JSON.
+// MaxListed bounds a List. That keeps it below 42 KiB as JSON.
 const MaxListed = 200
 
-// List has the unreachable backends of one or more proxies.
+// List has the unreachable backends, or the failing ones, of one or more proxies.
 type List struct {
 	Backends []Backend `json:"backends,omitempty"`
 	// Omitted counts the backends beyond MaxListed. In a sum it is a minimum, because proxies may omit different ones.
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// Backend is an unreachable HAProxy backend.
+// Backend is an HAProxy backend, or the authentication server of an Ingress under the name that rows.Route.AuthServer gives it.
 type Backend struct {
 	Name string `json:"name"`
-	// Proxies is the number of proxies that cannot reach it.
+	// Proxies is the number of proxies that list it.
 	Proxies int `json:"proxies"`
 	// TLS means that the pods accept connections, but the handshake fails.
 	TLS bool `json:"tls,omitempty"`
+	// Resets means that the pods accept connections and close them without a response.
+	Resets bool `json:"resets,omitempty"`
+	// WrongProtocol means that the pods speak another protocol than the backend.
+	WrongProtocol bool `json:"wrongProtocol,omitempty"`
 }
 
 // Validate returns an error if the list exceeds its limits.
@@ -43,13 +47,16 @@ func (l List) Validate() error {
 // Bounded returns a copy with at most MaxListed backends. Namespaces take turns, so that none displaces the others.
 func (l List) Bounded() List {
 	byName := func(a, b Backend) int { return strings.Compare(a.Name, b.Name) }
-	all := sliceutil.TakeTurns(slices.SortedFunc(slices.Values(l.Backends), byName), func(b Backend) string {
-		namespace, _, _ := strings.Cut(b.Name, "_")
-		return namespace
-	})
+	all := sliceutil.TakeTurns(slices.SortedFunc(slices.Values(l.Backends), byName), func(b Backend) string { return NamespaceOf(b.Name) })
 
 	listed := min(len(all), MaxListed)
 	return List{Backends: all[:listed], Omitted: l.Omitted + len(all) - listed}
+}
+
+// NamespaceOf returns the namespace in the name of a Backend.
+func NamespaceOf(name string) string {
+	namespace, _, _ := strings.Cut(name, "_")
+	return namespace
 }
 
 // Sum merges the lists of single proxies. The result is bounded.
@@ -60,7 +67,10 @@ func Sum(lists []List) List {
 		longest = max(longest, len(l.Backends)+l.Omitted)
 		for _, b := range l.Backends {
 			before := merged[b.Name]
-			merged[b.Name] = Backend{Name: b.Name, Proxies: before.Proxies + 1, TLS: before.TLS || b.TLS}
+			merged[b.Name] = Backend{
+				Name: b.Name, Proxies: before.Proxies + 1,
+				TLS: before.TLS || b.TLS, Resets: before.Resets || b.Resets, WrongProtocol: before.WrongProtocol || b.WrongProtocol,
+			}
 		}
 	}
 	return List{Backends: slices.Collect(maps.Values(merged)), Omitted: max(0, longest-len(merged))}.Bounded()

@@ -52,6 +52,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 	unverified := c.findUnverifiedAccess(&live)
 	empty := live.emptyBackends()
 	failures := live.connectionFailures()
+	failing := live.applicationFailures()
 
 	entries := make([]Entry, len(c.entries))
 	for i := range c.entries {
@@ -62,6 +63,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		e.reportUnreachable(s, failures, empty)
 		unverified.withdrawFrom(s, e)
 		e.reportExpired(s, live.Now)
+		e.reportFailing(s, failing)
 		if live.Pinned {
 			appendProblem(s, dependenciesPinned)
 		} else if live.isBlocked() {
@@ -110,7 +112,8 @@ func (c *Checkpoint) SameEntries(a, b Live) bool {
 	sameAccess := c.findUnverifiedAccess(&a).equal(c.findUnverifiedAccess(&b))
 	sameFleetState := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned && a.Now.Equal(b.Now)
 	sameBackends := a.emptyBackends().Equal(b.emptyBackends()) && maps.Equal(a.connectionFailures(), b.connectionFailures())
-	return sameAccess && sameBackends && sameFleetState
+	sameApplications := maps.Equal(a.applicationFailures(), b.applicationFailures())
+	return sameAccess && sameBackends && sameApplications && sameFleetState
 }
 
 func (l Live) isBlocked() bool { return l.Report != nil && l.Report.Rendering.IsFalse() }

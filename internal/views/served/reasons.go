@@ -14,8 +14,11 @@ const (
 	ReasonNamespaceNotWatched = "NamespaceNotWatched"
 	// ReasonNoEndpoints means that a Service of the object, or that of its auth-url, has no ready endpoints.
 	ReasonNoEndpoints = "NoEndpoints"
-	// ReasonConnectionFailed means that a Service of the object has ready endpoints, but proxies cannot connect to them.
+	// ReasonConnectionFailed means that proxies cannot reach the ready pods of a Service of the object, or the server of its auth-url.
 	ReasonConnectionFailed = "ConnectionFailed"
+	// ReasonApplicationFailing means that all recent requests to a Service or to the server of auth-url got 5xx or no response.
+	// It does not change the state.
+	ReasonApplicationFailing = "ApplicationFailing"
 	// ReasonBackendTLSFailed means that the TLS handshake with the pods of a Service with a BackendTLSPolicy fails.
 	ReasonBackendTLSFailed = "BackendTLSFailed"
 	// ReasonNoCertificate means that the HTTPS listener of a route has no certificate for one of its hosts.

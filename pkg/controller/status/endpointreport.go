@@ -37,15 +37,18 @@ func reportEndpoints(report *fleetstatus.LeaderReport, pod *fleetstatus.Pod, nam
 	}
 }
 
-// unreachableBackends sums the fresh lists of the Ready pods.
-func unreachableBackends(pods []fleetstatus.Pod, sender EndpointSender) unreachable.List {
-	var lists []unreachable.List
+// reportFailures sums the fresh lists of unreachable and failing backends of the Ready pods.
+func reportFailures(report *fleetstatus.LeaderReport, pods []fleetstatus.Pod, sender EndpointSender) {
+	var unreached, failing []unreachable.List
 	for _, pod := range pods {
 		if status, fresh := sender.PodStatus(pod.UID); fresh && pod.Ready {
-			lists = append(lists, status.Unreachable)
+			unreached = append(unreached, status.Unreachable)
+			failing = append(failing, status.Failing)
 		}
 	}
-	return unreachable.Sum(lists)
+
+	report.Unreachable = unreachable.Sum(unreached)
+	report.Failing = unreachable.Sum(failing)
 }
 
 // endpointStateOf evaluates a fresh status of an agent.

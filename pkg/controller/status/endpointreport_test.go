@@ -81,20 +81,24 @@ func TestReportEndpoints(t *testing.T) {
 
 func TestUnreachableBackends_CountReadyPodsAndWaitForPeriodicReport(t *testing.T) {
 	failing := func(backends ...unreachable.Backend) endpoints.Status {
-		return endpoints.Status{Unreachable: unreachable.List{Backends: backends}}
+		return endpoints.Status{Unreachable: unreachable.List{Backends: backends}, Failing: unreachable.List{Backends: backends[1:]}}
 	}
 	web := unreachable.Backend{Name: "shop_web_80", Proxies: 1}
 	sender := fixedSender{pods: map[string]endpoints.Status{
-		"a":       failing(web, unreachable.Backend{Name: "blog_web_80", Proxies: 7}),
+		"a":       failing(web, unreachable.Backend{Name: "blog_web_80", Proxies: 7, Resets: true}),
 		"b":       failing(unreachable.Backend{Name: web.Name, Proxies: 1, TLS: true}),
 		"unready": failing(web),
 	}}
 	pods := []fleetstatus.Pod{{UID: "a", Ready: true}, {UID: "b", Ready: true}, {UID: "silent", Ready: true}, {UID: "unready"}}
 
-	report := &fleetstatus.LeaderReport{Unreachable: unreachableBackends(pods, sender)}
-	want := unreachable.List{Backends: []unreachable.Backend{{Name: "blog_web_80", Proxies: 1}, {Name: web.Name, Proxies: 2, TLS: true}}}
+	report := &fleetstatus.LeaderReport{}
+	reportFailures(report, pods, sender)
+	want := unreachable.List{Backends: []unreachable.Backend{{Name: "blog_web_80", Proxies: 1, Resets: true}, {Name: web.Name, Proxies: 2, TLS: true}}}
 	if diff := cmp.Diff(want, report.Unreachable); diff != "" {
 		t.Errorf("unreachable backends (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff(want.Backends[:1], report.Failing.Backends); diff != "" {
+		t.Errorf("failing backends (-want +got):\n%s", diff)
 	}
 
 	healthy := &fleetstatus.LeaderReport{}
@@ -121,8 +125,11 @@ func TestUnreachableBackends_OneNamespaceLeavesRoomForAnother(t *testing.T) {
 		if err := (&endpoints.Status{Unreachable: list}).Validate(); err == nil {
 			t.Fatal("a status with the whole list is valid")
 		}
+		if err := (&endpoints.Status{Failing: list}).Validate(); err == nil {
+			t.Fatal("a status with the whole list of failing backends is valid")
+		}
 
-		status := endpoints.Status{Unreachable: list.Bounded()}
+		status := endpoints.Status{Unreachable: list.Bounded(), Failing: list.Bounded()}
 		if err := status.Validate(); err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +140,8 @@ func TestUnreachableBackends_OneNamespaceLeavesRoomForAnother(t *testing.T) {
 	}
 
 	healthy := fleetstatus.True(fleetstatus.ReasonAsExpected, "")
-	report := &fleetstatus.LeaderReport{Rendering: healthy, InUse: healthy, Unreachable: unreachableBackends(pods, sender)}
+	report := &fleetstatus.LeaderReport{Rendering: healthy, InUse: healthy}
+	reportFailures(report, pods, sender)
 	report.SetPods(pods)
 	report.Follow(nil, time.Now())
 	stored := fleetstatus.Decode(report.Encode())

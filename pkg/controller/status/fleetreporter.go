@@ -257,7 +257,7 @@ func (r *FleetReporter) addPods(report *fleetstatus.LeaderReport, progress map[s
 	}
 
 	report.SetPods(pods)
-	report.Unreachable = unreachableBackends(pods, r.Sender)
+	reportFailures(report, pods, r.Sender)
 	return lowestLoaded
 }
 

@@ -46,13 +46,23 @@ func Start(t testing.TB, haproxy string, edits ...func(*server.Config)) *Agent {
 // StartWithOutput is like Start, and sets the standard output of HAProxy's container.
 func StartWithOutput(t testing.TB, haproxy string, stdout io.Writer, edits ...func(*server.Config)) *Agent {
 	t.Helper()
+	return start(t, haproxy, NewCA(t), stdout, edits)
+}
+
+// StartWithCA is like Start, for a pod that trusts the controllers with a certificate from ca.
+func StartWithCA(t testing.TB, haproxy string, ca *CA, edits ...func(*server.Config)) *Agent {
+	t.Helper()
+	return start(t, haproxy, ca, nil, edits)
+}
+
+func start(t testing.TB, haproxy string, ca *CA, stdout io.Writer, edits []func(*server.Config)) *Agent {
+	t.Helper()
 	// t.TempDir can exceed the length limit for Unix socket paths.
 	root, err := os.MkdirTemp("", "hfa")
 	check(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
 	dir := filepath.Join(root, "d")
 	certs := filepath.Join(root, "tls")
-	ca := NewCA(t)
 	ca.Issue(t, certs, api.AgentName)
 	check(t, server.Initialize(t.Context(), dir, []byte(bootstrap)))
 	a := &Agent{t: t, stop: func() {}}

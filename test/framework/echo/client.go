@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -27,6 +28,8 @@ type Client struct {
 	Network, Address string
 	Host             string
 	TLS, HTTP2       bool
+	// Roots, if set, verifies the certificate of the proxy.
+	Roots *x509.CertPool
 }
 
 // Conn is one connection to a proxy. It never reconnects or retries, so it hides no failure. It
@@ -46,7 +49,7 @@ func (c Client) Dial(ctx context.Context) (*Conn, error) {
 		return nil, err
 	}
 	if c.TLS {
-		config := &tls.Config{ServerName: c.Host, NextProtos: []string{"http/1.1"}, InsecureSkipVerify: true} //nolint:gosec // test certificates
+		config := &tls.Config{ServerName: c.Host, NextProtos: []string{"http/1.1"}, RootCAs: c.Roots, InsecureSkipVerify: c.Roots == nil} //nolint:gosec // test certificates
 		if c.HTTP2 {
 			config.NextProtos = []string{"h2"}
 		}

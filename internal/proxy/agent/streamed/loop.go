@@ -29,6 +29,7 @@ func (u *Updater) Run(ctx context.Context) {
 	defer group.Wait()
 	group.Go(func() { u.follower.Run(ctx) })
 	group.Go(func() { u.runChecks(ctx) })
+	group.Go(func() { u.checkSuspects(ctx) })
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	var retryTimer <-chan time.Time
@@ -188,6 +189,6 @@ func (u *Updater) tick(ctx context.Context) {
 	nextReport := *u.report.Load()
 	nextReport.limited = u.worker.limitedNamespaces()
 	nextReport.avoided = u.worker.avoidedPods()
-	nextReport.unreachable = u.config.Failures.List(u.worker.hasEndpoints)
+	nextReport.unreachable, nextReport.failing = u.config.Failures.List(u.worker.readyPods)
 	u.report.Store(&nextReport)
 }

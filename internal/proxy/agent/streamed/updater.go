@@ -40,7 +40,7 @@ type Config struct {
 	HAProxy *haproxy.Client
 	// MaxDraining limits the removed servers that keep their open requests.
 	MaxDraining int
-	// Failures is the source of endpoints.Status.Unreachable.
+	// Failures is the source of endpoints.Status.Unreachable and Failing.
 	Failures *traffic.Failures
 }
 
@@ -85,6 +85,7 @@ type report struct {
 	limited     []string
 	avoided     map[types.NamespacedName]int
 	unreachable unreachable.List
+	failing     unreachable.List
 }
 
 // New returns an Updater with the stored endpoint state. It does nothing until Track is called.
@@ -97,7 +98,7 @@ func New(config Config) *Updater {
 	u.worker = newWorker(&u.config, haproxy.WorkerInfo{})
 	u.report.Store(&report{})
 	u.follower = follower.New(follower.Config{
-		Stored: stored, ConfirmedAt: confirmedAt, UnappliedFor: u.unappliedFor, Limited: u.limited, Unreachable: u.unreachable,
+		Stored: stored, ConfirmedAt: confirmedAt, UnappliedFor: u.unappliedFor, Limited: u.limited, Failures: u.failures,
 	})
 	return u
 }
@@ -118,7 +119,10 @@ func (u *Updater) Revision() uint64 { return u.revision.Load() }
 
 func (u *Updater) limited() []string { return u.report.Load().limited }
 
-func (u *Updater) unreachable() unreachable.List { return u.report.Load().unreachable }
+func (u *Updater) failures() (unreached, failing unreachable.List) {
+	r := u.report.Load()
+	return r.unreachable, r.failing
+}
 
 func (u *Updater) unappliedFor() time.Duration {
 	if since := u.report.Load().unappliedSince; !since.IsZero() {

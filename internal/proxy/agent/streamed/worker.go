@@ -125,10 +125,12 @@ func (w *worker) setAnswers(keys []endpoints.Key, answers map[endpoints.Key]endp
 // has reports whether b still belongs to the worker's output. switchTo removes and replaces backends.
 func (w *worker) has(b *backend) bool { return w.byName[b.name] == b }
 
-// hasEndpoints reports whether the named backend has a ready endpoint.
-func (w *worker) hasEndpoints(name string) bool {
-	b := w.byName[name]
-	return b != nil && len(b.want.Ready) > 0 && !b.want.NoneReady
+// readyPods returns the ready endpoints of the named backend.
+func (w *worker) readyPods(name string) []netip.AddrPort {
+	if b := w.byName[name]; b != nil && !b.want.NoneReady {
+		return b.want.Ready
+	}
+	return nil
 }
 
 // queueDue queues the backends that have a retry due, or a server that was avoided after failures and may be used again.

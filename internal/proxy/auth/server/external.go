@@ -10,15 +10,18 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/textproto"
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
@@ -89,9 +92,16 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	response, err := e.send(ctx, target, subrequest)
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	response, err := e.send(httptrace.WithClientTrace(ctx, trace), target, subrequest)
 	if err != nil {
-		return failure(err)
+		v := failure(err)
+		v.outcome = rows.AuthUnreachable
+		if connected.Load() {
+			v.outcome = rows.AuthFailed
+		}
+		return v
 	}
 
 	defer response.Body.Close()
@@ -102,7 +112,13 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 		defer time.AfterFunc(bodyTimeout, cancel).Stop()
 		_, _ = io.CopyN(io.Discard, response.Body, maxBodyBytes)
 	}
-	return interpret(p.External, r, response)
+
+	v := interpret(p.External, r, response)
+	v.outcome = rows.AuthAnswered
+	if v.err != nil {
+		v.outcome = rows.AuthFailed
+	}
+	return v
 }
 
 // queryValue keeps a client from adding parameters to the query of the authentication URL, or hiding them.

@@ -24,6 +24,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
 const (
@@ -116,6 +117,8 @@ type verdict struct {
 	// identity and cookies come from the authentication server's response: its identity headers and Set-Cookie values.
 	identity http.Header
 	cookies  []string
+	// outcome is empty unless the verdict comes from asking an authentication server.
+	outcome rows.AuthOutcome
 	// err explains a status of 500 or above. It never quotes a request or a response.
 	err error
 }

@@ -249,6 +249,7 @@ func (v *verdict) encode() []byte {
 		w.SetBinary(scope, "spoofed", appendStrings(appendStrings(nil, v.spoofed...), "")),
 		w.SetBinary(scope, "identity", encodeHeaders(v.identity)),
 		w.SetBinary(scope, "cookies", encodeHeaders(http.Header{"Set-Cookie": v.cookies})),
+		w.SetString(scope, "outcome", string(v.outcome)),
 		w.SetInt64(scope, "status", int64(v.status)),
 	)
 	return w.Bytes()
