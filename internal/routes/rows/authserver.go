@@ -26,6 +26,6 @@ const (
 // calling their common server with the wrong scheme.
 func (r Route) AuthServer() string {
 	const digestBytes = 8
-	digest := sha256.Sum256([]byte(r.RowName))
+	digest := sha256.Sum256([]byte(r.ID)) // A request keeps the ID when a canary Ingress takes it.
 	return r.Namespace + "_auth-url." + hex.EncodeToString(digest[:digestBytes])
 }

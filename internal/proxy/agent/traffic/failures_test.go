@@ -78,7 +78,7 @@ func TestFailures(t *testing.T) {
 		"auth-url is down":                 {thrice(authDown), "auth TCP"},
 		"auth-url fails":                   {thrice(strings.Replace(authDown, "unreachable", "failed", 1)), "auth failing"},
 		"auth-url denies":                  {thrice(authDown, "<6>401 LR,<NOSRV>,-/0"+route+">answered> -"), ""},
-		"another Ingress's auth-url works": {thrice(authDown, "<6>200 --,a,-/0 BEGAN BEGAN shop_web_80|shop|other|web>answered> -"), "auth TCP"},
+		"another Ingress's auth-url works": {thrice(authDown, "<6>200 --,a,-/0 BEGAN BEGAN shop_web_80|shop|other|web|shop/other>answered> -"), "auth TCP"},
 		"auth-url is forgotten":            {thrice(authDown, "60"), ""},
 
 		"two requests":           {[]string{refused, "30", refused}, ""},
