@@ -20,6 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -255,6 +256,67 @@ func TestView_ReportsUnreachablePods(t *testing.T) {
 			}
 			if same := view.SameEntries(live, liveAfter(out, out)); same != (len(tc.want) == 0) {
 				t.Errorf("SameEntries() = %t, compared with a healthy fleet", same)
+			}
+		})
+	}
+}
+
+func TestView_ReportsAuthServerOnlyForItsOwnIngress(t *testing.T) {
+	const login = "auth-url: 'http://login/'"
+	objects := podsYAML("web", 80) + loginYAML("shop", 80) + accessYAML("open", "open.example", "/", unprotected)
+	for name, annotations := range map[string]string{
+		"first": login, "second": login, "office": login + ";satisfy: any;allowlist-source-range: 10.0.0.0/8",
+	} {
+		objects += accessYAML(name, name+".example", "/", annotations)
+	}
+
+	out := renderEdited(t, unchanged, objects)
+	view := loadView(t, out)
+	serverOf := func(ingress string) unreachable.List {
+		for _, artifact := range out.Artifacts {
+			for line := range strings.Lines(string(artifact.Content)) {
+				_, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+				if route := rows.ReadRoute(value); plan.IsRouteMap(artifact.RuntimePath) && route.RowName == ingress {
+					return unreachable.List{Backends: []unreachable.Backend{{Name: route.AuthServer(), Proxies: 2}}}
+				}
+			}
+		}
+		t.Fatalf("the Ingress %s has no route", ingress)
+		return unreachable.List{}
+	}
+
+	for name, tc := range map[string]struct {
+		unreached, failing unreachable.List
+		expired            bool
+		want               []string
+	}{
+		"unreachable": {unreached: serverOf("first"),
+			want: []string{"first Unavailable ConnectionFailed: 2 of 2 proxies cannot connect to the server of auth-url"}},
+		"some clients skip it": {unreached: serverOf("office"),
+			want: []string{"office Degraded ConnectionFailed: 2 of 2 proxies cannot connect to the server of auth-url"}},
+		"failing": {failing: serverOf("first"),
+			want: []string{"first Served ApplicationFailing: on 2 of 2 proxies, all recent requests to the server of auth-url got a server error or no response"}},
+		"expired report":       {failing: serverOf("first"), expired: true},
+		"auth-url was removed": {unreached: serverOf("open")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			live := liveAfter(out, out)
+			live.ReportExpired = tc.expired
+			live.Report.ReadyPods = 2
+			live.Report.Unreachable = tc.unreached
+			live.Report.Failing = tc.failing
+
+			var got []string
+			for _, e := range view.Entries(live) {
+				if s := e.Status; s.State != "Served" || s.Reason != "" {
+					got = append(got, fmt.Sprintf("%s %s %s: %s", e.Object.Name, s.State, s.Reason, s.Message))
+				}
+			}
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("entries with problems (-want +got):\n%s", diff)
+			}
+			if len(tc.want) > 0 && view.SameEntries(live, liveAfter(out, out)) {
+				t.Error("SameEntries() = true, compared with a healthy fleet")
 			}
 		})
 	}

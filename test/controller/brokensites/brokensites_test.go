@@ -21,7 +21,7 @@ func siteName(number int) string { return fmt.Sprintf("team%03d", number) }
 func TestFaults_ShowInTheView(t *testing.T) {
 	effort.SkipIfShort(t)
 	t.Parallel()
-	o := newObserver(startCluster(t))
+	o := newObserver(newCluster(t))
 	planned := map[*subject]*fault{}
 	for i := range faults {
 		for _, k := range faults[i].kinds {
@@ -34,12 +34,13 @@ func TestFaults_ShowInTheView(t *testing.T) {
 
 	o.add(siteName(len(o.subjects)), plain)
 	o.add(siteName(len(o.subjects)), grpc)
+	o.startFleet()
 	o.awaitHealthy()
 
 	for s, f := range planned {
 		s.breakWith(f)
 	}
-	o.await("the faults show", setupLimit, (*subject).hasExpectedView)
+	o.await("the faults show", 2*minute, (*subject).hasExpectedView)
 	for _, s := range o.subjects {
 		t.Log(s)
 	}
@@ -73,10 +74,12 @@ func TestGenerated(t *testing.T) {
 	random := rand.New(rand.NewPCG(*seed, 0))
 
 	const siteCount = 10
-	o := newObserver(startCluster(t))
+	o := newObserver(newCluster(t))
 	for i := range siteCount {
 		o.add(siteName(i), allKinds[random.IntN(len(allKinds))])
 	}
+
+	o.startFleet()
 	o.awaitHealthy()
 
 	first := random.IntN(len(fleetFaults))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -45,13 +46,16 @@ type cluster struct {
 	// etcd holds back all requests and watch events while it is closed, except those of the test itself.
 	etcd    gate
 	proxies []*proxy
+	// runDirs has a link to the sockets of each proxy, named after its address.
+	runDirs string
 	// authority issues the certificates of the sites.
 	authority            *certificates.Authority
 	agentPort, httpsPort int
 	routes               *servedroute.Storage
 }
 
-func startCluster(t *testing.T) *cluster {
+// newCluster has only the API server and the template. Add the sites before startFleet, so that they are rendered only once.
+func newCluster(t *testing.T) *cluster {
 	c := &cluster{
 		t: t, server: fakeapi.New(fakeapi.Options{}), authority: certificates.NewAuthority(t, "sites"),
 		agentPort: freeport.Reserve(t), httpsPort: freeport.Reserve(t),
@@ -74,11 +78,18 @@ func startCluster(t *testing.T) *cluster {
 		tls: {defaultCertificate: {namespace: edge, name: default}}}}`, freeport.Reserve(t), c.httpsPort), &spec))
 	c.admin.Set(spec)
 
-	ca := agenttest.NewCA(t)
+	runDirs, err := os.MkdirTemp("", "run") // t.TempDir can be too long for a socket
+	c.must(err)
+	t.Cleanup(func() { _ = os.RemoveAll(runDirs) })
+	c.runDirs = runDirs
+	return c
+}
+
+func (c *cluster) startFleet() {
+	ca := agenttest.NewCA(c.t)
 	c.proxies = []*proxy{c.startProxy(ca, "127.0.0.2"), c.startProxy(ca, "127.0.0.3")}
 	c.startController(ca)
 	c.startViews()
-	return c
 }
 
 func (c *cluster) must(err error) {
@@ -86,10 +97,10 @@ func (c *cluster) must(err error) {
 	c.admin.Must(err)
 }
 
-// run calls work in the background, and waits for it when the test ends. Its logs are discarded.
+// run calls work in the background, and waits for it when the test ends.
 func (c *cluster) run(work func(ctx context.Context)) {
 	var running sync.WaitGroup
-	running.Go(func() { work(klog.NewContext(c.t.Context(), klog.Logger{})) })
+	running.Go(func() { work(klog.NewContext(c.t.Context(), controllertest.Logger(c.t.Name()))) })
 	c.t.Cleanup(running.Wait)
 }
 
@@ -103,7 +114,7 @@ func (c *cluster) startController(ca *agenttest.CA) {
 		controller.Options{Namespace: controllertest.Namespace, Template: controllertest.TemplateName, Identity: "controller", AgentPort: c.agentPort},
 		controller.Parts{
 			Config: c.server.Config("controller"), Agents: agents, Checker: controllertest.AcceptingChecker{},
-			Library: &leader.Library{Release: "test", Expand: expandForLoopback},
+			Library: &leader.Library{Release: "test", Expand: c.expandForLoopback},
 		},
 		prometheus.NewRegistry())
 	c.must(err)

@@ -30,21 +30,20 @@ type proxy struct {
 	agent gate
 }
 
-// expandForLoopback lets the pods share one configuration on one machine. It takes their address and their directory of
-// sockets from HAProxy's environment.
-func expandForLoopback(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
+// expandForLoopback lets the pods share one configuration on one machine. Their address comes from HAProxy's
+// environment, and also selects their directory of sockets.
+func (c *cluster) expandForLoopback(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
 	expanded, err := library.Expand(spec, namespace)
 	if err != nil {
 		return nil, err
 	}
 
+	runDir := c.runDirs + "/$${POD_IP}"
 	text := expanded.HAProxyConfig.Template
-	text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, `"unix@$${RUN_DIR}/$1"`)
-	text = regexp.MustCompile(` (unix@)?/var/lib/holdfast(?:/run|-auth)/(\S+)`).ReplaceAllString(text, ` "unix@$${RUN_DIR}/$2"`)
-	expanded.HAProxyConfig.Template = strings.NewReplacer(
-		"range .ingress.listeners.addresses", `range list "${POD_IP}"`,
-		"global\n", "global\n    httpclient.ssl.verify none\n",
-	).Replace(text)
+	text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, `"unix@`+runDir+`/$1"`)
+	text = regexp.MustCompile(` (unix@)?/var/lib/holdfast(?:/run|-auth)/(\S+)`).ReplaceAllString(text, ` "unix@`+runDir+`/$2"`)
+	text = strings.ReplaceAll(text, "range .ingress.listeners.addresses", `range list "${POD_IP}"`)
+	expanded.HAProxyConfig.Template = strings.Replace(text, "global\n", "global\n    httpclient.ssl.verify none\n", 1)
 	return expanded, nil
 }
 
@@ -59,13 +58,13 @@ func (c *cluster) startProxy(ca *agenttest.CA, ip string) *proxy {
 	}, metav1.CreateOptions{})
 	c.must(err)
 
-	haproxy, script := requires.HAProxy(c.t), filepath.Join(c.t.TempDir(), "haproxy")
+	script := filepath.Join(c.t.TempDir(), "haproxy")
+	c.must(os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh\nPOD_IP=%s exec '%s' \"$@\"\n", ip, requires.HAProxy(c.t)), 0o700))
 	agent := agenttest.StartWithCA(c.t, script, ca, func(config *server.Config) {
 		config.PodName = pod.Name
 		config.PodUID = string(pod.UID)
-		text := fmt.Sprintf("#!/bin/sh\nPOD_IP=%s RUN_DIR='%s/run' exec '%s' \"$@\"\n", ip, config.Dir, haproxy)
-		c.must(os.WriteFile(script, []byte(text), 0o700))
 	})
+	c.must(os.Symlink(agent.RunDir(), filepath.Join(c.runDirs, ip)))
 
 	listener, err := authserver.Listen(filepath.Join(agent.RunDir(), "spoe.sock"))
 	c.must(err)

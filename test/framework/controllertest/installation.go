@@ -129,11 +129,7 @@ func (in *Installation) Start(name string, edits ...func(*controller.Options)) *
 	c, err := controller.Assemble(options, parts, registry)
 	in.Must(err)
 
-	logger := klog.Logger{}
-	if os.Getenv("HOLDFAST_TEST_LOG") != "" {
-		logger = funcr.New(func(_, args string) { fmt.Println(time.Now().Format("15:04:05.000"), name, args) }, funcr.Options{Verbosity: 2})
-	}
-	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logger))
+	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), Logger(name)))
 	p := &Process{Name: name, Health: c.Health(), Metrics: c.Metrics(), Registry: registry, Stop: cancel, Done: make(chan struct{})}
 	go func() {
 		defer close(p.Done)
@@ -141,6 +137,14 @@ func (in *Installation) Start(name string, edits ...func(*controller.Options)) *
 	}()
 	in.ended = append(in.ended, p.End)
 	return p
+}
+
+// Logger returns the logger of a process. It prints nothing unless HOLDFAST_TEST_LOG is set.
+func Logger(name string) klog.Logger {
+	if os.Getenv("HOLDFAST_TEST_LOG") == "" {
+		return klog.Logger{}
+	}
+	return funcr.New(func(_, args string) { fmt.Println(time.Now().Format("15:04:05.000"), name, args) }, funcr.Options{Verbosity: 2})
 }
 
 // End stops the controller gracefully and waits for it to exit.
