@@ -73,7 +73,7 @@ func TestGenerated(t *testing.T) {
 	t.Logf("repeat this run with -seed %d -rounds %d", *seed, *rounds)
 	random := rand.New(rand.NewPCG(*seed, 0))
 
-	const siteCount = 10
+	const siteCount = 12
 	o := newObserver(newCluster(t))
 	for i := range siteCount {
 		o.add(siteName(i), allKinds[random.IntN(len(allKinds))])
@@ -93,13 +93,13 @@ func TestGenerated(t *testing.T) {
 			}
 		}
 
-		// Requests still work while the fleet deploys a fault, which would make every view look right.
-		const deploySteps = 10
-		for range deploySteps {
-			o.step()
-		}
-
-		o.await("the views agree with the requests", minute, agreesWithRequests)
+		// A faulty fleet may never deploy a broken object, so the requests of its site may keep working.
+		const deploySteps = 30
+		deployLimit := o.steps + deploySteps
+		o.await("the views agree with the requests", setupLimit, func(s *subject) bool {
+			_, allFail := s.results()
+			return s.agreesWithRequests() && (s.fault == nil || allFail || o.steps >= deployLimit)
+		})
 		for _, s := range o.subjects {
 			t.Log(s)
 		}
@@ -109,25 +109,12 @@ func TestGenerated(t *testing.T) {
 	}
 }
 
-// chooseFault returns nil for one site in four.
+// chooseFault returns a fault in a random area, or nil if the kind of site has none there.
 func chooseFault(random *rand.Rand, k kind) *fault {
-	if random.IntN(4) == 0 {
+	chosen := area(random.IntN(int(areaCount)))
+	possible := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.area != chosen || !slices.Contains(f.kinds, k) })
+	if len(possible) == 0 {
 		return nil
 	}
-
-	possible := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !slices.Contains(f.kinds, k) })
 	return &possible[random.IntN(len(possible))]
-}
-
-func agreesWithRequests(s *subject) bool {
-	allWork, allFail := s.results()
-	switch {
-	case s.fault != nil && s.fault.byVisitor:
-		return true // The site is healthy, so each step checks that it is not Unavailable.
-	case allFail:
-		return !s.isPlainlyServed()
-	case allWork:
-		return !s.isUnavailable()
-	}
-	return s.hasMixedResults()
 }

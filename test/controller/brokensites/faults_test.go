@@ -28,15 +28,27 @@ var (
 	allKinds = append([]kind{plain, https, grpc, grpcs}, withAuth...)
 )
 
+// area is the part of a site that has a fault.
+type area int
+
+const (
+	inPods area = iota
+	inPortOrProtocol
+	inCertificate
+	inAuthServer
+	// inVisitor means that the site is healthy, and that its only visitor sends requests that fail.
+	inVisitor
+	areaCount
+)
+
 // fault makes all requests to a site fail.
 type fault struct {
 	name  string
+	area  area
 	kinds []kind
 	apply func(s *site)
-	// want starts the summary of the view, while the fleet itself has no fault. Any other summary than Served fits if it is empty.
+	// want is the summary of the view, while the fleet itself has no fault. Any other summary than Served fits if it is empty.
 	want string
-	// byVisitor means that the site is healthy, and its only visitor sends requests that fail.
-	byVisitor bool
 }
 
 func respondWith(status int) http.HandlerFunc {
@@ -50,47 +62,42 @@ func useProtocol(protocol string) func(*site) {
 func requestPath(path string) func(*site) { return func(s *site) { s.path = path } }
 
 var faults = []fault{
-	// The pods.
-	{name: "no-ready-pod", kinds: allKinds, want: noEndpoints, apply: func(s *site) { s.putEndpoint("web", s.app.port, false) }},
-	{name: "pod-down", kinds: allKinds, want: unreachable, apply: func(s *site) { s.app.stop() }},
-	{name: "pod-resets", kinds: allKinds, want: unreachable, apply: func(s *site) { s.app.serveRaw(func(net.Conn) {}) }},
-	{name: "sidecar-resets", kinds: []kind{plain, grpc}, want: unreachable, apply: func(s *site) {
+	{name: "no-ready-pod", area: inPods, kinds: allKinds, want: noEndpoints, apply: func(s *site) { s.putEndpoint("web", s.app.port, false) }},
+	{name: "pod-down", area: inPods, kinds: allKinds, want: unreachable, apply: func(s *site) { s.app.stop() }},
+	{name: "pod-resets", area: inPods, kinds: allKinds, want: unreachable, apply: func(s *site) { s.app.serveRaw(func(net.Conn) {}) }},
+	{name: "sidecar-resets", area: inPods, kinds: []kind{plain, grpc}, want: unreachable, apply: func(s *site) {
 		s.app.serveRaw(func(conn net.Conn) { _, _ = conn.Read(make([]byte, 1)) })
 	}},
-	{name: "pod-frozen", kinds: []kind{plain, grpc}, want: failing, apply: func(s *site) {
+	{name: "pod-frozen", area: inPods, kinds: []kind{plain, grpc}, want: failing, apply: func(s *site) {
 		s.app.serveRaw(func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 	}},
-	{name: "server-errors", kinds: allKinds, want: failing, apply: func(s *site) { s.serveApp(s.kind, respondWith(http.StatusServiceUnavailable)) }},
+	{name: "server-errors", area: inPods, kinds: allKinds, want: failing, apply: func(s *site) { s.serveApp(s.kind, respondWith(http.StatusServiceUnavailable)) }},
 
-	// The port and the protocol.
-	{name: "wrong-port", kinds: allKinds, want: unreachable, apply: func(s *site) { s.putEndpoint("web", freeport.Reserve(s.c.t), true) }},
-	{name: "as-http", kinds: []kind{https, grpc}, want: unreachable, apply: useProtocol("HTTP")},
-	{name: "as-https", kinds: []kind{plain}, want: unreachable, apply: useProtocol("HTTPS")},
-	{name: "as-grpc", kinds: []kind{plain, grpcs}, want: unreachable, apply: useProtocol("GRPC")},
-	{name: "as-grpcs", kinds: []kind{plain, https}, want: unreachable, apply: useProtocol("GRPCS")},
+	{name: "wrong-port", area: inPortOrProtocol, kinds: allKinds, want: unreachable, apply: func(s *site) { s.putEndpoint("web", freeport.Reserve(s.c.t), true) }},
+	{name: "as-http", area: inPortOrProtocol, kinds: []kind{https, grpc}, want: unreachable, apply: useProtocol("HTTP")},
+	{name: "as-https", area: inPortOrProtocol, kinds: []kind{plain}, want: unreachable, apply: useProtocol("HTTPS")},
+	{name: "as-grpc", area: inPortOrProtocol, kinds: []kind{plain, grpcs}, want: unreachable, apply: useProtocol("GRPC")},
+	{name: "as-grpcs", area: inPortOrProtocol, kinds: []kind{plain, https}, want: unreachable, apply: useProtocol("GRPCS")},
 
-	// The certificate.
-	{name: "no-secret", kinds: []kind{plain, grpc}, apply: func(s *site) {
+	{name: "no-secret", area: inCertificate, kinds: []kind{plain, grpc}, apply: func(s *site) {
 		s.c.must(s.c.clientFor("Secret", s.name).Delete(s.c.t.Context(), "tls", metav1.DeleteOptions{}))
 	}},
-	{name: "wrong-host", kinds: []kind{plain, grpc}, apply: func(s *site) { s.c.putCertificate(s.name, "tls", "other.example", nil) }},
-	{name: "expired", kinds: []kind{plain, grpc}, apply: func(s *site) {
+	{name: "wrong-host", area: inCertificate, kinds: []kind{plain, grpc}, apply: func(s *site) { s.c.putCertificate(s.name, "tls", "other.example", nil) }},
+	{name: "expired", area: inCertificate, kinds: []kind{plain, grpc}, apply: func(s *site) {
 		s.c.putCertificate(s.name, "tls", s.host, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(5 * time.Second) })
 	}},
 
-	// The authentication server.
-	{name: "auth-unready", kinds: withAuth, want: noEndpoints, apply: func(s *site) { s.putEndpoint("login", s.login.port, false) }},
-	{name: "auth-down", kinds: withAuth, want: unreachable, apply: func(s *site) { s.login.stop() }},
-	{name: "auth-scheme", kinds: withAuth, want: unreachable, apply: func(s *site) { s.putIngress(s.protocol, "https://login:80/") }},
-	{name: "auth-errors", kinds: withAuth, want: failing, apply: func(s *site) { s.login.serve(respondWith(http.StatusNotFound), false, nil) }},
+	{name: "auth-unready", area: inAuthServer, kinds: withAuth, want: noEndpoints, apply: func(s *site) { s.putEndpoint("login", s.login.port, false) }},
+	{name: "auth-down", area: inAuthServer, kinds: withAuth, want: unreachable, apply: func(s *site) { s.login.stop() }},
+	{name: "auth-scheme", area: inAuthServer, kinds: withAuth, want: unreachable, apply: func(s *site) { s.putIngress(s.protocol, "https://login:80/") }},
+	{name: "auth-errors", area: inAuthServer, kinds: withAuth, want: failing, apply: func(s *site) { s.login.serve(respondWith(http.StatusNotFound), false, nil) }},
 
-	// The visitor.
-	{name: "visit-crash", byVisitor: true, kinds: []kind{plain, https, grpc, grpcs}, want: failing, apply: requestPath("/crash")},
-	{name: "visit-error", byVisitor: true, kinds: []kind{plain}, want: failing, apply: requestPath("/error")},
-	{name: "visit-login", byVisitor: true, kinds: withAuth, want: failing, apply: requestPath("/crash-login")},
-	{name: "visit-invented", byVisitor: true, kinds: []kind{https, grpcs}, want: failing, apply: func(s *site) { s.host = "invented." + s.host }},
-	{name: "visit-invalid", byVisitor: true, kinds: []kind{plain, https}, want: "Served", apply: requestPath("/invalid")},
-	{name: "visit-and-leave", byVisitor: true, kinds: []kind{plain, grpc}, want: "Served", apply: requestPath("/poll")},
+	{name: "visit-crash", area: inVisitor, kinds: []kind{plain, https, grpc, grpcs}, want: failing, apply: requestPath("/crash")},
+	{name: "visit-error", area: inVisitor, kinds: []kind{plain}, want: failing, apply: requestPath("/error")},
+	{name: "visit-login", area: inVisitor, kinds: withAuth, want: failing, apply: requestPath("/crash-login")},
+	{name: "visit-invented", area: inVisitor, kinds: []kind{https, grpcs}, want: failing, apply: func(s *site) { s.host = "invented." + s.host }},
+	{name: "visit-invalid", area: inVisitor, kinds: []kind{plain, https}, want: "Served", apply: requestPath("/invalid")},
+	{name: "visit-and-leave", area: inVisitor, kinds: []kind{plain, grpc}, want: "Served", apply: requestPath("/poll")},
 }
 
 func (k kind) String() string {

@@ -31,13 +31,13 @@ type subject struct {
 	mustBeAvailable bool
 	// summary is the state and the reason of the view, or "Unknown" if the view or its condition Served says nothing.
 	summary, message string
+	// disagreements counts the last steps in which the view did not agree with the requests.
+	disagreements int
 
 	mu sync.Mutex
 	// worked and failed count the last requests that had the same result. One of them is zero.
 	worked, failed int
-	// finished counts the requests since the last change of the site.
-	finished  int
-	lastError error
+	lastError      error
 }
 
 func (s *subject) String() string {
@@ -55,7 +55,6 @@ func (s *subject) note(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastError = err
-	s.finished++
 	if err == nil {
 		s.worked++
 		s.failed = 0
@@ -77,25 +76,26 @@ func (s *subject) forgetResults() {
 	defer s.mu.Unlock()
 	s.worked = 0
 	s.failed = 0
-	s.finished = 0
-}
-
-// hasMixedResults reports whether requests keep both working and failing, as when only one proxy has a broken object.
-func (s *subject) hasMixedResults() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.finished >= 4*enoughResults && max(s.worked, s.failed) < enoughResults
 }
 
 func (s *subject) breakWith(f *fault) {
 	s.fault = f
-	s.mustBeAvailable = s.mustBeAvailable && f.byVisitor
+	s.mustBeAvailable = s.mustBeAvailable && f.area == inVisitor
 	f.apply(s.site)
 	s.forgetResults()
 }
 
 func (s *subject) isPlainlyServed() bool { return s.summary == "Served" }
 func (s *subject) isUnavailable() bool   { return strings.HasPrefix(s.summary, "Unavailable") }
+
+// agreesWithRequests reports whether the view fits the recent requests. Those of a visitor's fault say nothing about the site.
+func (s *subject) agreesWithRequests() bool {
+	allWork, allFail := s.results()
+	isBroken := allFail && (s.fault == nil || s.fault.area != inVisitor)
+	hidesFailures := isBroken && s.isPlainlyServed()
+	inventsFailures := allWork && s.isUnavailable()
+	return !hidesFailures && !inventsFailures
+}
 
 // hasExpectedView reports whether the requests and the view are those that the site's fault calls for.
 func (s *subject) hasExpectedView() bool {
@@ -114,6 +114,7 @@ type observer struct {
 	*cluster
 	subjects []*subject
 	requests sync.WaitGroup
+	steps    int
 }
 
 func newObserver(c *cluster) *observer {
@@ -128,22 +129,35 @@ func (o *observer) add(name string, k kind) *subject {
 	return s
 }
 
-// step requests each site through each proxy, without waiting for the responses. It then reads the views, and checks the
-// rules that hold at all times.
+// step requests each site through the next proxy, reads the views, and checks the rules that hold at all times. It waits
+// for the responses of the healthy sites, so that it does not overload a busy machine.
 func (o *observer) step() {
 	o.t.Helper()
+	var healthy sync.WaitGroup
 	for _, s := range o.subjects {
-		for _, p := range o.proxies {
-			visit := s.visitor(p)
-			o.requests.Go(func() { s.note(visit(o.t.Context())) })
+		group := &o.requests
+		if s.fault == nil {
+			group = &healthy
 		}
+
+		visit := s.visitor(o.proxies[o.steps%len(o.proxies)])
+		group.Go(func() { s.note(visit(o.t.Context())) })
 	}
 
 	time.Sleep(stepTime)
+	healthy.Wait()
+	o.steps++
 	for _, s := range o.subjects {
 		o.readView(s)
 		if s.mustBeAvailable && s.isUnavailable() {
 			o.t.Fatalf("a healthy site is Unavailable: %s", s)
+		}
+
+		s.disagreements++
+		if s.agreesWithRequests() {
+			s.disagreements = 0
+		} else if s.disagreements > minute {
+			o.t.Fatalf("the view has contradicted the requests for a minute: %s", s)
 		}
 	}
 }
@@ -209,7 +223,7 @@ func (o *observer) awaitHealthy() {
 		allWork, _ := s.results()
 		return allWork
 	})
-	o.await("all sites are Served", minute, (*subject).hasExpectedView)
+	o.await("all sites are Served", setupLimit, (*subject).hasExpectedView)
 	for _, s := range o.subjects {
 		s.mustBeAvailable = true
 	}
