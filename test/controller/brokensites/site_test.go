@@ -62,6 +62,8 @@ func (s *site) repair() {
 	s.putIngress(s.protocol, "http://login/")
 }
 
+var echoHandler = echo.Handler("app")
+
 // application is healthy, although a visitor can make it fail.
 func application(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
@@ -75,7 +77,7 @@ func application(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 	case "/":
 	default:
-		echo.Handler("app").ServeHTTP(w, r)
+		echoHandler.ServeHTTP(w, r)
 	}
 }
 
