@@ -47,7 +47,8 @@ type fault struct {
 	area  area
 	kinds []kind
 	apply func(s *site)
-	// want is the summary of the view, while the fleet itself has no fault. Any other summary than Served fits if it is empty.
+	// want is the summary of the view, while the fleet itself has no fault. It is empty for a certificate, whose
+	// predecessor may stay in use. The requests then keep working, but the view must still show a problem.
 	want string
 }
 

@@ -104,7 +104,7 @@ func (s *subject) hasExpectedView() bool {
 	case s.fault == nil:
 		return allWork && s.isPlainlyServed()
 	case s.fault.want == "":
-		return allFail && !s.isPlainlyServed()
+		return (allWork || allFail) && !s.isPlainlyServed() && s.agreesWithRequests()
 	}
 	return allFail && s.summary == s.fault.want
 }
