@@ -55,6 +55,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 	unverified := c.findUnverifiedAccess(&live)
 	empty := live.emptyBackends()
 	failures := live.connectionFailures()
+	failing := live.applicationFailures()
 
 	entries := make([]Entry, len(c.entries))
 	for i := range c.entries {
@@ -66,6 +67,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		e.reportUnreachable(s, failures, empty)
 		unverified.withdrawFrom(s, e)
 		e.reportExpired(s, live.Now)
+		e.reportFailing(s, failing, empty)
 		if live.Pinned {
 			appendProblem(s, dependenciesPinned)
 		} else if live.isBlocked() {
@@ -107,8 +109,9 @@ func (c *Checkpoint) SameEntries(a, b Live) bool {
 	sameAccess := c.findUnverifiedAccess(&a).equal(c.findUnverifiedAccess(&b))
 	sameFleetState := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned && a.Now.Equal(b.Now)
 	sameBackends := a.emptyBackends().Equal(b.emptyBackends()) && maps.Equal(a.connectionFailures(), b.connectionFailures())
+	sameApplications := maps.Equal(a.applicationFailures(), b.applicationFailures())
 	sameRollouts := c.findBehind(&a).Equal(c.findBehind(&b))
-	return sameAccess && sameBackends && sameFleetState && sameRollouts
+	return sameAccess && sameBackends && sameApplications && sameFleetState && sameRollouts
 }
 
 func (l Live) isBlocked() bool { return l.Report != nil && l.Report.Rendering.IsFalse() }

@@ -31,7 +31,7 @@ func stateOf(outcome *routes.StoredObject, paths []rows.Row) views.RouteState {
 
 // currentState adds the health of the backends and the expiry of the certificates to the result of stateOf.
 // empty has the backends without endpoints.
-func (e *loadedEntry) currentState(empty sets.Set[string], failures map[string]connectionFailure, now time.Time) views.RouteState {
+func (e *loadedEntry) currentState(empty sets.Set[string], failures map[string]proxyFailure, now time.Time) views.RouteState {
 	stored := e.Status.State
 	if stored == views.RouteClosed {
 		return stored
@@ -44,9 +44,9 @@ func (e *loadedEntry) currentState(empty sets.Set[string], failures map[string]c
 			continue
 		}
 
-		failure, fails := failures[u.backend]
-		isReached := !fails || failure.Proxies < failure.readyProxies
-		backendFails = backendFails || fails
+		failed := u.failedServers(failures)
+		isReached := !slices.ContainsFunc(failed, failedServer.stopsAllRequests)
+		backendFails = backendFails || len(failed) > 0
 		anyWorks = anyWorks || isReached && !empty.Has(u.authBackend)
 	}
 

@@ -1,74 +1,50 @@
 package served
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
-
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// connectionFailure is an unreachable backend, with the number of proxies that were Ready when it was reported.
-type connectionFailure struct {
-	unreachable.Backend
-	readyProxies int
-}
-
-// connectionFailures returns the unreachable backends by name. An expired report has none, because nobody would
-// report their repair.
-func (l Live) connectionFailures() map[string]connectionFailure {
-	if l.Report == nil || l.ReportExpired {
+// connectionFailures returns the unreachable backends and authentication servers by name.
+func (l Live) connectionFailures() map[string]proxyFailure {
+	if l.Report == nil {
 		return nil
 	}
-
-	failures := map[string]connectionFailure{}
-	for _, b := range l.Report.Unreachable.Backends {
-		failures[b.Name] = connectionFailure{b, l.Report.ReadyPods}
-	}
-	return failures
+	return l.indexFailures(l.Report.Unreachable)
 }
 
-// reportUnreachable adds a problem if a proxy cannot reach one of the entry's backends. It names the backend that the
+// reportUnreachable adds a problem if a proxy cannot reach one of the entry's servers. It names the server that the
 // most proxies fail to reach.
-func (e *loadedEntry) reportUnreachable(s *views.RouteFleet, failures map[string]connectionFailure, empty sets.Set[string]) {
-	var failing []upstream
-	for _, u := range e.upstreams {
-		if _, fails := failures[u.backend]; fails && e.sendsRequestsTo(u, empty) {
-			failing = append(failing, u)
-		}
+func (e *loadedEntry) reportUnreachable(s *views.RouteFleet, failures map[string]proxyFailure, empty sets.Set[string]) {
+	if worst, found := e.worstServer(failures, empty); found && s.State != views.RouteClosed {
+		prependProblem(s, worst.connectionProblem())
 	}
-
-	if len(failing) == 0 || s.State == views.RouteClosed {
-		return
-	}
-
-	worst := slices.MinFunc(failing, func(a, b upstream) int {
-		return cmp.Or(failures[b.backend].Proxies-failures[a.backend].Proxies, cmp.Compare(a.backend, b.backend))
-	})
-	prependProblem(s, failures[worst.backend].problem(worst.service))
 }
 
-// problem describes the failure. service is a text such as "web:80".
-func (f connectionFailure) problem(service string) views.RouteProblem {
-	proxies := fmt.Sprintf("%d of %d proxies", f.Proxies, f.readyProxies)
-	if f.TLS {
-		return views.RouteProblem{
-			Reason:  ReasonBackendTLSFailed,
-			Message: "the TLS handshake with the pods of Service " + service + " fails on " + proxies,
-			Fix:     "check that the pods serve TLS with a valid certificate for the CA and the hostname of the BackendTLSPolicy",
-		}
-	}
-
+// connectionProblem describes an unreachable server.
+func (f failedServer) connectionProblem() views.RouteProblem {
 	p := views.RouteProblem{
 		Reason:  ReasonConnectionFailed,
-		Message: proxies + " cannot connect to the pods of Service " + service,
+		Message: f.countProxies() + " cannot connect to " + f.describe(),
 		Fix:     "check the Service's targetPort, the address on which its pods listen, and NetworkPolicies",
 	}
-	if rows.IsVerified(f.Name) { // HAProxy logs no cause if clients leave early, or if the checkpoint is from release 0.1.0
+
+	switch {
+	case f.isAuthServer:
+		p.Fix = "check that the server runs, its certificate, and the scheme, host and port of auth-url"
+	case f.TLS:
+		p.Reason = ReasonBackendTLSFailed
+		p.Message = "the TLS handshake with " + f.describe() + " fails on " + f.countProxies()
+		p.Fix = "check that the pods serve TLS with a valid certificate for the CA and the hostname of the BackendTLSPolicy"
+	case f.WrongProtocol:
+		p.Message = f.describe() + " speak another protocol than " + f.countProxies() + " use"
+		p.Fix = "check the annotation backend-protocol, and the Service's appProtocol and targetPort"
+	case f.Resets:
+		p.Message = f.describe() + " close the connections of " + f.countProxies() + " without a response"
+		p.Fix = "check that the application listens behind its sidecar, the Service's targetPort, and the annotation backend-protocol"
+	case rows.IsVerified(f.Name): // HAProxy logs no cause if clients leave early, or if the checkpoint is from release 0.1.0
 		p.Fix += ", and then the CA and the hostname of its BackendTLSPolicy"
 	}
 	return p
