@@ -375,6 +375,10 @@ apiserver:
     # Maps a fleet's namespace to the namespaces on which it may report, or to `["*"]` for all. By
     # default, the fleets of this release report on all, and those of `extraNamespaces` on none.
     fleets: {}
+  webhook:
+    # Warn about mistakes when an Ingress is applied, and offer a gate for CI. It never denies a real write, and needs
+    # ServedRoutes. If false, the gate passes everything. See `docs/tasks/check-an-ingress.md`.
+    enabled: true
   # The image of the API server. Empty fields follow the chart's version.
   image:
     repository: ""

@@ -21,6 +21,10 @@ It also names the value to set if a node has no IPv6, or if the kubelet has the
 API server's port. If you may list Services, it warns of one that hides the
 clients' addresses from the proxies. A warning does not change the exit code.
 
+If you may create Ingresses, it sends a dry run of one, and says whether the
+webhook for Ingresses answers. That does not change the exit code either,
+because Ingresses can be applied without the webhook.
+
 Exit codes:
   0  all checks passed
   1  at least one check failed
@@ -57,6 +61,9 @@ func newCheckCommand(o *options) *cobra.Command {
 				return err
 			}
 
+			if line := check.Webhook(ctx, cluster); line != "" {
+				fmt.Fprintln(o.Out, line)
+			}
 			for _, warning := range check.Warnings(ctx, cluster) {
 				fmt.Fprintln(o.ErrOut, "Warning:", warning)
 			}

@@ -10,6 +10,8 @@
 // verdict yet are then shown as Unknown with the reason Verifying. A standby replica is not ready
 // before it has all verdicts.
 //
+// The server also answers the admission webhook for Ingresses (see package webhook).
+//
 // Views are computed in memory. The server writes only the objects that select the active replica
 // (see package active) and the change log (see package recorder).
 //

@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/apiserver/recorder"
 	"github.com/holdfast-project/holdfast/internal/apiserver/routefeed"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/apiserver/webhook"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
@@ -68,12 +69,18 @@ type server struct {
 	recorder *recorder.Recorder
 	// routes is nil if ServedRoutes are disabled.
 	routes *routefeed.Feed
+	// webhook is nil if ServedRoutes are disabled.
+	webhook *webhook.Handler
 }
 
 // install creates the generic API server and installs the API group.
 func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if s.replica != nil {
 		preventConnectionReuse(s.config)
+	}
+
+	if s.webhook != nil {
+		installWebhook(s.config, s.webhook)
 	}
 
 	restrictAnonymous(s.config)
@@ -248,6 +255,9 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 		replica:    replica,
 		recorder:   changeRecorder,
 		routes:     routes,
+	}
+	if routes != nil {
+		s.webhook = webhook.New(s.checkIngress, reg)
 	}
 	return s.run(ctx)
 }

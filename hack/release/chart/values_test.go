@@ -18,6 +18,7 @@ const (
 	recovery   = "Deployment/edge/holdfast-recovery"
 	proxy      = "Deployment/edge/proxy"
 	template   = "HAProxyTemplateConfig/edge/edge"
+	webhook    = "ValidatingWebhookConfiguration//holdfast-ingresses"
 
 	pod       = " spec.template.spec."
 	container = pod + "containers.0."
@@ -179,7 +180,10 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			apiserver + container + "args.-2":                 "--route-fleets=a,b=web,b=shop,d",
 			"ClusterRole//holdfast-apiserver-ingresses rules": "[{apiGroups: [''], resources: [namespaces], verbs: [list, watch]}]",
 		}},
-		{"no ServedRoutes", "apiserver: {servedRoutes: {enabled: false}}", map[string]string{"ClusterRole//holdfast-apiserver-ingresses": "null"}},
+		{"no ServedRoutes", "apiserver: {servedRoutes: {enabled: false}}", map[string]string{"ClusterRole//holdfast-apiserver-ingresses": "null", webhook: "null"}},
+		{"no webhook", "apiserver: {webhook: {enabled: false}}", map[string]string{webhook: "null", apiserver + container + "args.-2": "--route-fleets=edge"}},
+		{"values of a release without the webhook", "apiserver: {webhook: null}", map[string]string{webhook + " webhooks.0.failurePolicy": "Ignore"}},
+		{"a second release has no webhook", "apiserver: {enabled: false}", map[string]string{webhook: "null"}},
 		{"own template", "ingress: {enabled: false}", map[string]string{
 			template: "null", "IngressClass//holdfast": "null", "ClusterRole//holdfast-controller-ingress": "null",
 			"ClusterRoleBinding//holdfast-endpoints subjects.0.name": "holdfast-controller",

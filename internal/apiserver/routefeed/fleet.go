@@ -48,6 +48,7 @@ type fleet struct {
 	// failedName is the stored name of the checkpoint that could not be read at failedAt.
 	failedName string
 	failedAt   time.Time
+	prechecker prechecker
 
 	// refreshLive and refreshContent derive the fields below.
 	// unread is true if the fleet has deployed an output, but loaded is nil.
@@ -137,6 +138,7 @@ func (f *Feed) applyObservations() {
 			}
 
 			f.fleets[k].observed = o
+			f.fleets[k].prechecker.observe(o.Template)
 			f.refreshLive(f.fleets[k])
 		case f.fleets[k] != nil:
 			delete(f.fleets, k)

@@ -241,6 +241,13 @@ func (c *Cluster) PatchTemplate(name string, patch []byte) *rest.Request {
 		Namespace(c.Namespace).Resource(ResourceOf(v1alpha1.KindTemplateConfig).Resource).Name(name).Body(patch)
 }
 
+// DryRunIngress sends an Ingress through the cluster's admission, and stores nothing. It hides the response's warnings.
+func (c *Cluster) DryRunIngress(ctx context.Context, namespace, fieldManager string, ingress []byte) error {
+	request := c.client.Post().AbsPath("/apis/networking.k8s.io/v1").Namespace(namespace).Resource("ingresses").Body(ingress)
+	request = request.Param("dryRun", metav1.DryRunAll).Param("fieldManager", fieldManager).SetHeader("Content-Type", "application/json")
+	return request.WarningHandlerWithContext(rest.NoWarnings{}).Do(ctx).Error()
+}
+
 // VisibleFleets returns the templates of all namespaces, for a user who may have selected the wrong one. It returns nil
 // if the user can list neither them nor their views.
 func (c *Cluster) VisibleFleets(ctx context.Context) (found []types.NamespacedName) {

@@ -1,9 +1,23 @@
 package fencing
 
-import "slices"
+import (
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/version"
+)
 
 // maxFormerReleases bounds Intent.FormerReleases, because every intent write repeats the list.
 const maxFormerReleases = 5
+
+// ReleaseOf names a build, as in "v0.1.0+1f2e3d4c5b6a". It includes the commit, because users build one version from several commits.
+func ReleaseOf(build version.Info) string {
+	isPlaceholder := strings.HasPrefix(build.GitCommit, "$") // the linker has not set it
+	if build.GitCommit == "" || isPlaceholder {
+		return build.GitVersion
+	}
+	return build.GitVersion + "+" + build.GitCommit
+}
 
 // releases returns the release that has last rendered an output, followed by those that it was upgraded from.
 func (i Intent) releases() []string {

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"encoding/json"
 	"cmp"
 	"fmt"
 	"slices"
@@ -239,6 +240,12 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	if strings.Trim(override, "0123456789abcdef,-") != "" {
 		override = "" // a backup has not passed the CRD's validation, and the value is printed in a shell command
 	}
+
+	release, _, _ := unstructured.NestedString(o.Object, "status", "library", "release")
+	var settings []byte
+	if ingress, found, _ := unstructured.NestedFieldNoCopy(o.Object, "spec", "ingress"); found {
+		settings, _ = json.Marshal(ingress) // it was decoded from JSON
+	}
 	return &Template{
 		Namespace:       o.GetNamespace(),
 		Name:            o.GetName(),
@@ -254,7 +261,9 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		IgnoreTraffic:   ignoreTraffic,
 		Pin:             readAnnotation(o, v1alpha1.AnnotationPin),
 		PinReason:       readAnnotation(o, v1alpha1.AnnotationPinReason),
+		Settings:        string(settings),
 		Override:        override,
+		Release:         release,
 		Conditions:      StoredConditions(o),
 	}
 }
@@ -323,8 +332,11 @@ type Template struct {
 	IgnoreTraffic bool
 	// Pin and PinReason are the annotations, even if the pin is not in force.
 	Pin, PinReason string
-	// Override and Conditions are from the template's status.
+	// Settings is spec.ingress as JSON. It is empty for a custom template.
+	Settings string
+	// Override, Release and Conditions are from the template's status. Release names the build of the leader.
 	Override   string
+	Release    string
 	Conditions []metav1.Condition
 }
 

@@ -25,6 +25,8 @@ type Observation struct {
 	// Report is the leader's last report, even if it has expired. It may be nil.
 	Report        *fleetstatus.LeaderReport
 	ReportExpired bool
+	// Template must not be modified.
+	Template *Template
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
@@ -76,7 +78,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 		output = &OrdinaryCfg{}
 	}
 
-	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
+	o := &Observation{Status: &v.Status, Template: t, Created: t.Created, Intact: map[string]bool{}}
 	o.Report = leases.Report
 	o.ReportExpired = !leases.ReportExpired.IsZero()
 	if leases.Report != nil {

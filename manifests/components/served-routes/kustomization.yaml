@@ -4,6 +4,8 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
 - rbac.yaml
+# Remove this line to turn off the warnings at "kubectl apply", and the gate for CI.
+- webhook.yaml
 patches:
 - target: {kind: Deployment, name: holdfast-apiserver}
   patch: |-

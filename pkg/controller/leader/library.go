@@ -3,10 +3,7 @@ package leader
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
-
-	"k8s.io/apimachinery/pkg/version"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	library "github.com/holdfast-project/holdfast/library/ingress"
@@ -20,19 +17,10 @@ const CheckpointGrace = time.Minute
 
 // Library is the Ingress library of a release.
 type Library struct {
-	// Release is a result of ReleaseOf.
+	// Release is a result of fencing.ReleaseOf.
 	Release string
 	// Expand is library.Expand, except in tests.
 	Expand func(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error)
-}
-
-// ReleaseOf names a build, as in "v0.1.0+1f2e3d4c5b6a". It includes the commit, because users build one version from several commits.
-func ReleaseOf(build version.Info) string {
-	isPlaceholder := strings.HasPrefix(build.GitCommit, "$") // the linker has not set it
-	if build.GitCommit == "" || isPlaceholder {
-		return build.GitVersion
-	}
-	return build.GitVersion + "+" + build.GitCommit
 }
 
 // expansion is a result of Library.Expand. If err is set, spec is the user's unchanged spec, and digest is empty.
