@@ -127,7 +127,9 @@ func startServer(t *testing.T, at string, namespaces ...string) *testServer {
 	s.feed.ready.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- (&server{config: config, views: s.views, feed: s.feed, namespaces: namespaces}).run(ctx) }()
+	go func() {
+		done <- (&server{config: config, views: s.views, feed: s.feed, namespaces: namespaces}).run(ctx)
+	}()
 	s.stop = func() error {
 		cancel()
 		err := <-done

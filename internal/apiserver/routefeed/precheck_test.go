@@ -139,7 +139,7 @@ func TestPrecheck_IgnoresFleetThatMayNotReport(t *testing.T) {
 
 func TestPrecheck_FollowsValidatedSettingsAndCheckpoints(t *testing.T) {
 	run(t, "", func(w *world) {
-		const reserving = `{"class": "edge", "tenants": {"hostOwners": {"free.example": ["shared"]}}}`
+		const reserving = `{"class": "edge", "tenants": {"hostOwners": {"free.example": "shared"}}}`
 		free := ingressWithHost("edge", "free.example")
 		o := w.storeWithHeader(edgeHeader, "1")
 		observe := func(template *inventory.Template) {

@@ -1,8 +1,8 @@
 package inventory
 
 import (
-	"encoding/json"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
