@@ -60,6 +60,7 @@ nav:
     - docs/tasks/custom-templates.md
     - docs/tasks/gitops.md
   - Serve an application:
+    - docs/tasks/check-an-ingress.md
     - docs/tasks/tls.md
     - docs/tasks/authentication.md
     - docs/tasks/routing.md
