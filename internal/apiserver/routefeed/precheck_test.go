@@ -66,7 +66,7 @@ func TestPrecheck_ChecksOnlyWithTheFleetsRulesAndState(t *testing.T) {
 		{name: "own class", class: "edge", want: []string{taken}},
 		{name: "own class without IngressClasses", class: "edge", forbidden: "ingressclasses", want: []string{taken}},
 		{name: "class of another controller", class: "nginx"},
-		{name: "unknown class", class: "egde", want: []string{"UnknownClass: does not exist"}},
+		{name: "unknown class", class: "absent", want: []string{"UnknownClass: does not exist"}},
 		{name: "other class without IngressClasses", class: "nginx", forbidden: "ingressclasses", want: []string{"NotChecked: cannot watch"}},
 		{name: "own class without a fleet", class: "edge", header: `{"Classes": ["other"]}`, want: []string{"NotChecked: --route-fleets"}},
 		{
@@ -74,7 +74,7 @@ func TestPrecheck_ChecksOnlyWithTheFleetsRulesAndState(t *testing.T) {
 			want: []string{"UnknownClass: watch.namespaces"},
 		},
 		{name: "namespace that is not migrated yet", class: "nginx", header: `{"Classes": ["edge", "nginx"], "Namespaces": ["shared"]}`},
-		{name: "unreadable checkpoint", class: "egde", header: "malformed", want: []string{"NotChecked: no current checkpoint"}},
+		{name: "unreadable checkpoint", class: "absent", header: "malformed", want: []string{"NotChecked: no current checkpoint"}},
 		{name: "failing watches", class: "edge", stale: true, want: []string{"NotChecked: no current checkpoint"}},
 		{
 			name: "custom template", class: "edge", change: func(o *inventory.Observation) { o.Template.Settings = "" },
