@@ -29,6 +29,8 @@ type Observation struct {
 	Unconfirmed bool
 	// Pods says what the proxies run. It omits those of which nothing is known yet.
 	Pods []PodOutput
+	// Template must not be modified.
+	Template *Template
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
@@ -81,7 +83,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 		output = &OrdinaryCfg{}
 	}
 
-	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
+	o := &Observation{Status: &v.Status, Template: t, Created: t.Created, Intact: map[string]bool{}}
 	o.Report = leases.Report
 	o.ReportExpired = !leases.ReportExpired.IsZero()
 	o.Unconfirmed = leases.Unconfirmed
