@@ -30,6 +30,11 @@ func (a attempt) isUnanswered() bool {
 	return !a.isAnswered() && (strings.HasSuffix(a.state, "C") || strings.HasSuffix(a.state, "H"))
 }
 
+// hasConnected reports whether the request got past the TLS handshake, if there is one, and was sent to a pod.
+func (a attempt) hasConnected() bool {
+	return a.isAnswered() || strings.HasSuffix(a.state, "H") && !strings.HasPrefix(a.cause, "SSL_")
+}
+
 // isServerError reports whether the client got a 5xx response, because of what a pod did or failed to do.
 func (a attempt) isServerError() bool {
 	return a.status >= http.StatusInternalServerError && (a.isAnswered() || a.isUnanswered())

@@ -88,7 +88,7 @@ func (f *Failures) observe(a attempt) {
 	}
 
 	r := f.recordOf(a.backend)
-	if a.isAnswered() {
+	if a.hasConnected() {
 		r.unconnected = streak{}
 	} else if a.failedToConnect() {
 		r.unconnected.add(a.began)
