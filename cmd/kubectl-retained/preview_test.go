@@ -417,7 +417,7 @@ func TestPreview_NamesMisspelledIngresses(t *testing.T) {
 		strings.Replace(other, "Ingress,", "INGRESS,", 1):                           `kind "INGRESS" is unknown`,
 		strings.Replace(other, "Ingress,", "Ingres,", 1):                            `kind "Ingres" is unknown`,
 		strings.Replace(other, "kind:", "Kind:", 1):                                 "which has no kind",
-		strings.Replace(other, " name: b", " nmae: b", 1):                           "it has no metadata.name",
+		strings.Replace(other, " name: b", " title: b", 1):                          "it has no metadata.name",
 		"{apiVersion: V1, kind: Service, metadata: {name: web}}":                    "unknown in apiVersion V1",
 		"{apiVersion: extensions/v1beta1, kind: ingress, metadata: {name: b}}":      "its apiVersion is not",
 		"apiVersion: networking.k8s.io/v1\nkind Ingress\nmetadata: {name: hunter2}": "could not find expected ':'",

@@ -55,7 +55,7 @@ func (s *HistoryStorage) Get(ctx context.Context, name string, _ *metav1.GetOpti
 	}
 
 	// The slot is held until this method has returned and the response has been sent, which ends ctx.
-	defer context.AfterFunc(ctx, func() { s.slots.Release(tenant, 1) })
+	defer func() { context.AfterFunc(ctx, func() { s.slots.Release(tenant, 1) }) }()
 
 	s.reading.Lock()
 	defer s.reading.Unlock()
