@@ -116,6 +116,7 @@ func (c cluster) testRouteSolver(t *testing.T, stranger visitor) {
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(kube(t, "get", "-A", "challenges,gateways,httproutes", "-o", "yaml"))
+			t.Log(kube(t, "-n", edge, "get", template, "-o", "jsonpath={.status.conditions}"))
 		}
 	})
 

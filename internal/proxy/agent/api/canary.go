@@ -18,7 +18,7 @@ const StageTraffic = "traffic"
 // ObservationTime is how long a canary observes traffic that shows no harm.
 const ObservationTime = 10 * time.Second
 
-// ControlTime is how long a repeated trial first observes the traffic of the previous output.
+// ControlTime is how long a trial first observes the traffic of the previous output, if it is a repeat or that output is new.
 const ControlTime = 5 * time.Second
 
 // MaxObservedLatency is the time within which a request must be answered to count as forwarded. A new worker sends no

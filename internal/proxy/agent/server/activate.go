@@ -131,6 +131,7 @@ func (a *agent) finishApply(ctx context.Context, result *api.Result) {
 		a.removeTempFiles(ctx)
 	}
 	if result.OK {
+		a.lastApplied = time.Now()
 		logger.Info("Applied configuration", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken,
 			"worker", result.HAProxy.WorkerPID)
 		return

@@ -63,6 +63,7 @@ type agent struct {
 	journalDirty bool           // the journal has changes that are not on disk yet
 	current      *filestore.Set // the committed set; nil if its metadata is unreadable
 	filesErr     error          // why the files do not match the committed set
+	lastApplied  time.Time      // end of the last successful apply
 
 	// What HAProxy last reported.
 	observed   haproxy.Observation

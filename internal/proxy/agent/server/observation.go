@@ -23,8 +23,10 @@ type trafficTrial struct {
 	canceled, shutdown <-chan struct{}
 }
 
-// newTrafficTrial returns nil unless the upload asks for one. ctx is that of the request. Before a second trial, it
-// observes the current output, because the refusals of the first trial may have had another cause.
+// newTrafficTrial returns nil unless the upload asks for one. ctx is that of the request.
+//
+// It first observes the current output in two cases. Before a second trial, the refusals of the first may have had another
+// cause. Just after an apply, the last seconds describe an earlier output, which may have had other sites.
 func (a *agent) newTrafficTrial(ctx context.Context, up *upload, before traffic.Minute) (*trafficTrial, error) {
 	request := up.manifest.Canary
 	if !request.Observe {
@@ -33,27 +35,42 @@ func (a *agent) newTrafficTrial(ctx context.Context, up *upload, before traffic.
 
 	t := &trafficTrial{usual: before.Baseline(), canceled: ctx.Done(), shutdown: up.shutdown}
 	isRepeat := request.Earlier.Rate > 0
-	if !isRepeat {
+	isOutdated := before.IsBusy() && time.Since(a.lastApplied) < traffic.RecentPeriod
+	if !isRepeat && !isOutdated {
 		return t, nil
 	}
-	if !before.IsBusy() {
-		t.usual = traffic.EarlierBaseline(request.Earlier)
+
+	control, err := a.observeControl(t)
+	if err != nil {
+		return nil, errCanaryNotStarted(err.Error())
+	}
+	if !isRepeat {
+		t.usual = t.usual.AtMost(control)
+		return t, nil
 	}
 
-	control := make([]traffic.Counts, api.ControlTime/time.Second)
-	for second := range control {
-		start := a.traffic.History.Total()
-		if err := t.await(time.After(time.Second)); err != nil {
-			return nil, errCanaryNotStarted(err.Error())
-		}
-
-		control[second] = a.traffic.History.Total().Since(start)
+	if !before.IsBusy() {
+		t.usual = traffic.EarlierBaseline(request.Earlier)
 	}
 
 	usual, refusesAll := t.usual.AfterControl(before, control)
 	t.usual = usual
 	t.mustForward = !refusesAll
 	return t, nil
+}
+
+// observeControl returns the counts of each second of the next api.ControlTime.
+func (a *agent) observeControl(t *trafficTrial) ([]traffic.Counts, error) {
+	control := make([]traffic.Counts, api.ControlTime/time.Second)
+	for second := range control {
+		start := a.traffic.History.Total()
+		if err := t.await(time.After(time.Second)); err != nil {
+			return nil, err
+		}
+
+		control[second] = a.traffic.History.Total().Since(start)
+	}
+	return control, nil
 }
 
 // await waits for a timer, and returns an error if the observation is interrupted first.

@@ -108,3 +108,26 @@ func TestObservation_RepeatIgnoresRefusalsOfPreviousOutput(t *testing.T) {
 		t.Errorf("the repeat failed with %+v after %+v", result.Error, result.Observation)
 	}
 }
+
+// One sync deletes the busy sites and edits the template. A scanner's requests get 404 with either output.
+func TestObservation_FirstTrialIgnoresTrafficOfEarlierOutputs(t *testing.T) {
+	effort.SkipIfShort(t)
+	t.Parallel()
+	p := newCanaryPod(t)
+	history := &p.agent.traffic.History
+	history.Rewind(traffic.Minute(slices.Repeat([]traffic.Counts{{Forwarded: 20, Refused: 20}}, 60)))
+	request := p.canaryRequest(p.site("after"))
+	request.Manifest.Canary.Observe = true
+
+	var scanner sync.WaitGroup
+	t.Cleanup(scanner.Wait)
+	scanner.Go(func() {
+		wait.Until(func() { history.Add(traffic.Counts{Refused: 1}) }, 50*time.Millisecond, t.Context().Done())
+	})
+
+	result, err := p.client.Apply(t.Context(), p.target, request)
+	must(t, err)
+	if !result.OK {
+		t.Errorf("the trial failed with %+v after %+v", result.Error, result.Observation)
+	}
+}

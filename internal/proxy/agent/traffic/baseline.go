@@ -22,6 +22,15 @@ func (m Minute) Baseline() Baseline {
 // EarlierBaseline returns the baseline that an earlier trial has reported, possibly on another pod.
 func EarlierBaseline(usual api.UsualTraffic) Baseline { return Baseline{requests: usual} }
 
+// AtMost lowers the usual share to that of a control. Use it only before a first trial, which cannot have driven clients away.
+func (b Baseline) AtMost(control []Counts) Baseline {
+	b.requests.Share = min(b.requests.Share, sum(unweighted(control)).share())
+	if b.visitors != nil {
+		b.visitors = &api.UsualTraffic{Share: min(b.visitors.Share, sum(control).share()), Rate: b.visitors.Rate}
+	}
+	return b
+}
+
 // AfterControl lowers the usual share to that of a control, if it applies. See Minute.ControlShare. refusesAll is true if
 // the previous output has forwarded nothing either.
 func (b Baseline) AfterControl(before Minute, control []Counts) (lowered Baseline, refusesAll bool) {

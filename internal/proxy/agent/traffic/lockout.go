@@ -2,6 +2,7 @@ package traffic
 
 import (
 	"slices"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 )
@@ -18,6 +19,9 @@ const (
 	minTrialSeconds    = 5
 	minRefusingSeconds = 4
 )
+
+// RecentPeriod is how long after a change the last complete seconds of a Minute can still have requests from before it.
+const RecentPeriod = (recentSeconds + 1) * time.Second
 
 // Minute has the counts of each second, oldest first.
 type Minute [historySeconds]Counts
