@@ -48,7 +48,7 @@ func (n *Namespace) keepsFleetRecoverable(l *leadership, v *views.RetainedCheckp
 }
 
 // updateDeltaBase evaluates the parent of a template's delta again if the result of keepsFleetRecoverable has changed.
-// That result also depends on the time and on other checkpoints, whose changes do not mark the parent as stale.
+// Nothing else would trigger that, because the result can change with the time or with another checkpoint.
 func (n *Namespace) updateDeltaBase(template string, setCheckpoint func(*Evaluation) *views.RetainedCheckpoint) {
 	if n.intentOf(template).Origin.Delta == "" {
 		return
