@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
 # it installs only what the demo needs, and with "test" only what "make test" needs.
-# "haproxy-tests" adds Chromium, Tomcat, Node, nginx, Django, gunicorn, uWSGI and testssl.sh.
+# "haproxy-tests" adds Chromium, Tomcat, Node, Django, gunicorn, uWSGI and testssl.sh.
 # "neighbors" adds Pebble, and "gateway" adds iproute2. All other tools are built from Go modules.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -18,7 +18,7 @@ needed=(curl:curl git:git make:make openssl:openssl)
 [[ $only != gateway ]] || needed+=(ip:iproute2 nsenter:util-linux)
 missing=()
 if [[ $only == haproxy-tests ]]; then
-	needed+=(javac:default-jdk-headless node:nodejs nginx:nginx-light chromium:chromium testssl:testssl.sh)
+	needed+=(javac:default-jdk-headless node:nodejs chromium:chromium testssl:testssl.sh)
 	needed+=(django-admin:python3-django gunicorn:gunicorn uwsgi_python3:uwsgi-plugin-python3)
 	[[ -f /usr/share/java/tomcat10-embed-core.jar ]] || missing+=(libtomcat10-embed-java)
 	[[ -f /usr/share/java/jakarta-annotation-api.jar ]] || missing+=(libjakarta-annotation-api-java)
@@ -34,7 +34,7 @@ if ! command -v go >/dev/null 2>&1; then
 	echo "install: go is missing: install Go 1.26 or later and put it in PATH" >&2
 	exit 1
 fi
-# extract COMMAND PACKAGE copies one binary of a package to bin/tools. Installing the package would set up a system service.
+# extract COMMAND PACKAGE [DIRECTORY] copies one binary of a package to bin/tools. Installing the package would set up a system service.
 extract() {
 	command -v "$1" >/dev/null 2>&1 && return
 	command -v apt-get >/dev/null 2>&1 || return 0
@@ -42,7 +42,7 @@ extract() {
 	dir=$(mktemp -d)
 	if (cd "$dir" && apt-get download -qq "$2" && dpkg-deb -x ./*.deb .) >/dev/null 2>&1; then
 		echo "install: $1"
-		install -D -m 0755 "$dir/usr/bin/$1" "$tools/$1"
+		install -D -m 0755 "$dir/${3:-usr/bin}/$1" "$tools/$1"
 	else
 		echo "install: $1 could not be installed, so the tests that need it cannot run" >&2
 	fi
@@ -52,6 +52,7 @@ extract_test_tools() {
 	[[ $only != demo ]] || return 0
 	extract promtool prometheus
 	extract prometheus prometheus
+	extract nginx nginx usr/sbin
 	[[ -n $only ]] || extract docker-registry docker-registry
 }
 

@@ -11,10 +11,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -243,22 +241,6 @@ var realServers = map[string]func(t *testing.T) int{
 		return port
 	},
 	"nginx": func(t *testing.T) int { return startNginx(t, "return 200 $uri;") },
-}
-
-// startNginx runs nginx with the given directives in its server blocks, and returns its port.
-func startNginx(t *testing.T, servers ...string) int {
-	port := freeport.Reserve(t)
-	directives := strings.Join(servers, fmt.Sprintf("}\nserver { listen 127.0.0.1:%d; ", port))
-	dir := t.TempDir()
-	text, err := os.ReadFile("testdata/pathservers/nginx.conf")
-	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, "nginx.conf"), fmt.Appendf(nil, string(text), port, directives), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	startServer(t, port, "/usr/sbin/nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr")
-	return port
 }
 
 // Add what this test finds to TestIngressLibrary_DeniesPathsThatServersReadAsProtected.
