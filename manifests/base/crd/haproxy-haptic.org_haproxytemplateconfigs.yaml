@@ -4,7 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
-    haproxy-haptic.org/schema-revision: "4"
+    haproxy-haptic.org/schema-revision: "5"
   name: haproxytemplateconfigs.haproxy-haptic.org
 spec:
   group: haproxy-haptic.org
@@ -847,6 +847,21 @@ spec:
                         description: |-
                           largeCertificateNamespaces may use a certificate chain with its key, or a revocation list, of more than
                           12 KiB. Each change of such a file reloads HAProxy. "*" stands for all namespaces. Defaults to none.
+                        items:
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a namespace, or * for all
+                              namespaces
+                            rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
+                        maxItems: 4096
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      passthroughNamespaces:
+                        description: |-
+                          passthroughNamespaces may use the annotation ssl-passthrough, whose hosts get connections without decryption.
+                          requestRules, tls and default headers do not apply to those connections, and all other HTTPS connections take
+                          a second hop within HAProxy. "*" stands for all namespaces. Defaults to none.
                         items:
                           maxLength: 63
                           type: string

@@ -61,7 +61,7 @@ const ConditionInputsStored = "InputsStored"
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=htplcfg;haptpl,scope=Namespaced
-// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=4"
+// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=5"
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
 // +kubebuilder:printcolumn:name="Validated",type=string,JSONPath=`.status.conditions[?(@.type=="Validated")].status`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`

@@ -1061,6 +1061,11 @@ func (in *IngressTenants) DeepCopyInto(out *IngressTenants) {
 		*out = make(NamespaceList, len(*in))
 		copy(*out, *in)
 	}
+	if in.PassthroughNamespaces != nil {
+		in, out := &in.PassthroughNamespaces, &out.PassthroughNamespaces
+		*out = make(NamespaceList, len(*in))
+		copy(*out, *in)
+	}
 	if in.LargeCertificateNamespaces != nil {
 		in, out := &in.LargeCertificateNamespaces, &out.LargeCertificateNamespaces
 		*out = make(NamespaceList, len(*in))
