@@ -79,11 +79,14 @@ func (p *parser) validateSnippets(source *networkingv1.Ingress, options *Options
 }
 
 // validateForSharedHost returns an error if the snippets cannot be enforced on a shared host, or in a rule without a host.
+// A return for all requests can, because package protect limits it to the paths of its namespace.
 func (s *snippets) validateForSharedHost() error {
+	server := slices.DeleteFunc(slices.Clone(s.server.orderedRules()), snippetRule.answersAll)
+	configuration := slices.DeleteFunc(slices.Clone(s.configuration.orderedRules()), snippetRule.answersAll)
 	switch {
-	case slices.ContainsFunc(slices.Concat(s.server.orderedRules(), s.configuration.orderedRules()), snippetRule.returnsText):
-		return errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
-	case len(s.server.orderedRules()) > 0 || s.configuration.refuses():
+	case slices.ContainsFunc(slices.Concat(server, configuration), snippetRule.returnsText):
+		return errors.New("a snippet has return 200 for some requests on a host that other namespaces may use; serve that text from a Service")
+	case len(server) > 0 || slices.ContainsFunc(configuration, snippetRule.isRefusal):
 		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
 	}
 	return nil
@@ -153,6 +156,7 @@ func (p *parser) addConfigurationSnippet(host *Rule) {
 func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
 	c.enclosingPatternBytes = maxLookaheadBytes(c.Path)
 	rule.Refuses = rule.isRefusal()
+	rule.AnyPath = rule.match == everyPath
 	c.Path = model.Path{
 		Kind:       model.Expression,
 		Value:      c.Path.Value,
@@ -165,7 +169,7 @@ func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
 	c.Traffic.Rewrite = nil
 	c.Traffic.ForwardedPrefix = ""
 	if rule.Refuses {
-		c.Action = model.Action{Kind: model.Close, Status: rule.refusalStatus}
+		c.Action = model.Action{Kind: model.Close, Status: rule.refusalStatus, Text: rule.body}
 	} else {
 		rule.apply(&c, p.rewrite.forwardedPrefix)
 	}

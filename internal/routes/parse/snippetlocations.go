@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -23,6 +24,7 @@ func (b *block) addLocation(args []string, directives []directive) error {
 
 	b.ignored = append(b.ignored, inner.ignored...)
 	b.unusable = append(b.unusable, inner.unusable...)
+	b.unsentText = cmp.Or(b.unsentText, inner.unsentText)
 	if err != nil {
 		return fmt.Errorf("is unusable: %w", err)
 	}

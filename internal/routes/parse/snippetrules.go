@@ -22,7 +22,7 @@ import (
 type snippetRule struct {
 	model.Snippet
 	match *urlpath.Expression
-	// The action is one of: refusalStatus, body for "return 200", or destination for a redirect or a rewrite.
+	// The action is one of: refusalStatus with an optional body, body for "return 200", or destination for a redirect or a rewrite.
 	refusalStatus int
 	body          *string
 	destination
@@ -34,6 +34,11 @@ type snippetRule struct {
 var everyPath, _ = urlpath.ParseSearch("^", false)
 
 func (r snippetRule) isRefusal() bool { return r.refusalStatus != 0 }
+
+// answersAll reports whether the rule responds to every request with the same status and text.
+func (r snippetRule) answersAll() bool {
+	return r.match == everyPath && len(r.Tests) == 0 && (r.isRefusal() || r.returnsText())
+}
 
 // makesPathIndirect reports whether the rule sets Draft.Indirect. Every redirect, rewrite and text does.
 func (r snippetRule) makesPathIndirect() bool {
@@ -70,6 +75,8 @@ type block struct {
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
+	// unsentText says why the text of a refusal is not sent.
+	unsentText error
 	// aliases maps the variables that auth_request_set defines to their values.
 	aliases map[string]string
 	// ignored and unusable have the names of directives, including those in locations.
@@ -187,6 +194,7 @@ func (b *block) addReturn(args []string) (err error) {
 		rule.destination, err = parseRedirect(absoluteURL(args[1]), code)
 	case slices.Contains(refusalCodes, code):
 		rule.refusalStatus = code
+		rule.body = b.refusalText(strings.Join(args[1:], ""))
 	case code == http.StatusOK:
 		rule.body, err = parseText(strings.Join(args[1:], ""))
 		if err != nil {

@@ -39,6 +39,10 @@ func (p *protector) orderSnippets(s *site) {
 	s.Snippets = nil
 	forHost, afterPaths, byPath := groupSnippets(all)
 	guardRefusals(s, all)
+	if s.isOpenToSeveralNamespaces() {
+		p.confineToNamespaces(s, forHost, byPath)
+		forHost = nil
+	}
 
 	o := snippetOrder{protector: p, site: s, unplacedForHost: forHost, stepsByNamespace: map[string]int{}, placed: map[model.Key]bool{}}
 	if s.HasExpressions() {
@@ -59,6 +63,7 @@ func (p *protector) orderSnippets(s *site) {
 	o.unplacedForHost = append(o.unplacedForHost, afterPaths...)
 	o.placeAllForHost()
 	s.Routes = o.ordered
+	p.closeChallengePrefix(s, byPath)
 }
 
 // groupSnippets separates the routes of server-snippets, of rules without paths, and of single paths.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
 // Each return, rewrite or location directive of a snippet has its own route, except for a redirecting return in a
@@ -107,9 +108,11 @@ func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
 
 // guardRefusals adds a guard to every open route of a site that has refusals. The guard rejects the spellings of a path
 // that nginx or the application could match against a refusal, although HAProxy does not: /admin/..;/x against /admin,
-// and /x;.php against \.php$. A shared site has no refusals, so other namespaces are not affected.
+// and /x;.php against \.php$. No refusal on a shared site tests the path, so other namespaces are not affected.
 func guardRefusals(s *site, snippets []*model.Route) {
-	refusals := slices.DeleteFunc(slices.Clone(snippets), func(r *model.Route) bool { return !r.Path.Snippet.Refuses })
+	refusals := slices.DeleteFunc(slices.Clone(snippets), func(r *model.Route) bool {
+		return !r.Path.Snippet.Refuses || r.Path.Snippet.AnyPath
+	})
 	if len(refusals) == 0 {
 		return
 	}
@@ -130,4 +133,24 @@ func guardRefusals(s *site, snippets []*model.Route) {
 
 		r.Access.Guard = g
 	}
+}
+
+// reserveCopy counts the row that a server-snippet's directive needs for the route r, and closes r if there is no room.
+// Package admit cannot count it, because r may belong to another Ingress.
+func (p *protector) reserveCopy(s *site, r, directive *model.Route) (fits bool) {
+	bytes := rowSize(s, r.From.Object, r.Path) + len(rows.ExpressionOf(r.Path).Pattern)
+	if directive.Action.Kind == model.Respond {
+		bytes += 2 * len(*directive.Action.Text)
+	}
+
+	p.siblings.uncountedBytes[r.From.Namespace] += bytes
+	if p.siblings.uncountedBytes[r.From.Namespace] <= maxUncountedBytes {
+		return true
+	}
+
+	p.problems.Report(r.From, model.ReasonPathUnsupported,
+		"host %s, path %s: requests get 403, because the server-snippet of %s applies to too many paths; use a configuration-snippet in each Ingress",
+		s.Name, model.Quote(r.Path.Declared), directive.From.Object)
+	closeRoute(r)
+	return false
 }

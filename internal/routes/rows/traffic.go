@@ -274,14 +274,6 @@ func encodeLocation(l *model.Location) string {
 	return strings.TrimRight(code+"|"+l.Start+"|"+strings.Join(fields, "|"), "|")
 }
 
-// addText encodes a response body. A setting cannot be empty, so a plus sign precedes it.
-func (s *settings) addText(text *string) {
-	if text != nil {
-		s.flag("text")
-		s.setForPath("text", "+"+base64.StdEncoding.EncodeToString([]byte(*text)))
-	}
-}
-
 func (s *settings) addExternalName(name string) {
 	if name == "" {
 		return

@@ -40,6 +40,7 @@ var (
 		"allow 10.0.0.0/8; deny all;", "return 404;", "return 301 https://x.example$request_uri;", "rewrite ^/(.*)$ /x/$1 break;", "rewrite (.*) https://$host/$1 permanent;",
 		"location / { deny all; }", `location ~* "\.php$|/" { return 302 /%[env(HOME)]; }`, "location ~ /(.*)/(.*)x { rewrite ^ /x redirect; }", `rewrite "a)|(b" / break;`,
 		"return 200;", "location / { return 200 " + injected + "; }", `return 200 "%[env(HOME)]|,auth,>\1 <no value>\n\nbackend ` + injected + `";`,
+		`return 503 "Back at 18:00";`, `return 404 "%[env(HOME)]|,auth,>\1 <no value>\n\nbackend ` + injected + `";`, "return 410 a" + padding + ";",
 		"location ~ acme-challenge { add_header Content-Type text/plain; return 200 " + strings.Repeat("a", 1024) + "; }", "server_tokens off; proxy_cache " + injected + ";",
 		"location /" + padding + " { deny all; }", "location ~ ^/" + padding + " { return 200 a; }", "return 200 a" + padding + ";", "rewrite ^/(.*)$ /" + padding + "$1 break;",
 		"add_header X-A" + padding + " b;", "proxy_set_header X-A b" + padding + ";", "return 302 https://x.example/" + padding + ";",
