@@ -67,8 +67,8 @@ func TestProblems_NameRefusedDirectives(t *testing.T) {
 func TestProblems_NameAllRefusedDirectivesTogether(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/")
 	in.Ingresses[0].Annotations = annotationsOf(`server-snippet=return 201; server_tokens off; if ($a = "}") { set $b c; } hunter2;
-		location /a { root /; if ($a) { break; } alias /; } expires 1h; expires 2h;`)
-	const want = "(alias, directive 4, expires, if, return, root)"
+		location /a { root /; if ($a) { break; } alias /; } internal; internal;`)
+	const want = "(alias, directive 4, if, internal, return, root)"
 	if got := decide(t, in, parse.Options{}).Problems; len(got) != 1 || !strings.Contains(got[0].Message, want) {
 		t.Errorf("problems = %v, want one with %s", got, want)
 	}

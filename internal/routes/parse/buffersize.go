@@ -29,6 +29,20 @@ func BufferSize(value string) int {
 	return int(number) * map[string]int{"": 1, "k": 1 << 10, "m": 1 << 20}[value[len(digits):]]
 }
 
+// headerBufferDirectives let nginx accept larger headers.
+var headerBufferDirectives = strings.Fields("client_header_buffer_size large_client_header_buffers http2_max_field_size http2_max_header_size proxy_buffer_size grpc_buffer_size")
+
+// HeaderBufferSizes returns the sizes, such as "16k", that a snippet sets for nginx's header buffers.
+func HeaderBufferSizes(snippet string) (sizes []string) {
+	directives, _ := parseDirectives(snippet) // an error closes the Ingress, and is reported there
+	for _, d := range directives {
+		if slices.Contains(headerBufferDirectives, d.words[0]) {
+			sizes = append(sizes, d.words[len(d.words)-1])
+		}
+	}
+	return sizes
+}
+
 // fitsBuffer reports whether a size is valid, and at most limit. Every size fits the largest limit, which nobody can raise.
 func fitsBuffer(value string, limit int) bool {
 	size := BufferSize(value)

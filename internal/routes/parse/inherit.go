@@ -23,15 +23,17 @@ import (
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bool, options *Options) {
 	d := &options.Defaults
 
-	// 1. Merge the traffic defaults into a copy of the annotations.
+	// 1. Merge the snippets' directives, and then the traffic defaults, into a copy of the annotations.
+	declared, directives := withDirectives(source.Annotations)
 	merged := *source
-	merged.Annotations, p.out.invalidTuning = withoutInvalidTuning(source.Annotations, d.Locked)
+	merged.Annotations, p.out.invalidTuning = withoutInvalidTuning(declared, d.Locked, &directives)
 	own := ownAnnotationsOf(merged.Annotations)
 	overruled := d.dropOutranking(merged.Annotations, own)
 	overruled = append(overruled, d.copyTrafficDefaults(merged.Annotations, own)...)
 
 	// 2. Parse the result.
-	p.annotations = parseAnnotations(merged.Annotations, source)
+	p.annotations = annotations{directives: directives, invalid: directives.conflicts}
+	p.parse(merged.Annotations, source)
 	p.ignoreFittingBuffers(merged.Annotations, int(options.Limits.MaxHeaderBytes))
 	p.overruled = overruled
 	for _, t := range p.out.invalidTuning {

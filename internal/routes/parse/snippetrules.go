@@ -123,7 +123,7 @@ func (b *block) addAll(directives []directive) (first error) {
 
 		name := d.words[0]
 		first = cmp.Or(first, fmt.Errorf("directive %d%s %w", at+1, directiveLabel(name), err))
-		if !directiveName.MatchString(name) {
+		if !isDirectiveName(name) {
 			name = fmt.Sprint("directive ", at+1)
 		}
 
@@ -140,32 +140,11 @@ func (b *block) add(d directive) error {
 	switch name, args := d.words[0], d.words[1:]; {
 	case d.err != nil:
 		return d.err
-	case name == "auth_request_set" && b.kind == configurationSnippet:
-		return b.addAlias(args)
-	case slices.Contains(bufferDirectives, name) && bufferSizes.MatchString(strings.Join(args, " ")):
-		return b.ignore(name, args)
-	case slices.Contains(ignoredDirectives, name):
-		return b.ignore(name, args)
 	case name == "location" && (len(args) == 1 || len(args) == 2):
 		return b.addLocation(args, d.block)
-	case (name == "allow" || name == "deny") && len(args) == 1:
-		return b.addAccess(name == "allow", args[0])
-	case name == "return" && (len(args) == 1 || len(args) == 2):
-		return b.addReturn(args)
-	case name == "rewrite" && (len(args) == 2 || len(args) == 3):
-		return b.addRewrite(args[0], args[1], strings.Join(args[2:], ""))
-	case name == "default_type" && len(args) == 1:
-		if !plainTextType.MatchString(args[0]) {
-			return errNotPlainText
-		}
-		return nil
-	case b.kind != locationBlock, name == "add_header", name == "more_set_headers":
-		// Outside a location, any remaining directive must edit headers. Inside one, only these two may.
-		return b.addHeaderDirective(name, args, b.kind)
-	case (name == "access_log" || name == "log_not_found") && slices.Equal(args, []string{"off"}):
-		return nil
+	default:
+		return b.addFromTable(name, args)
 	}
-	return errors.New("is not supported in a location")
 }
 
 var (

@@ -16,7 +16,7 @@ type snippets struct {
 
 var snippetsAnnotations = []annotation[snippets]{{
 	keys:        keys(ingressNginx, "configuration-snippet"),
-	description: "Only directives for [headers](#header-snippets), and [`allow`, `deny`, `return`, `rewrite` and `location`](snippets.md).",
+	description: "Only the directives for [headers](#header-snippets), and [those for access, redirects and tuning](snippets.md).",
 	parse:       func(s *snippets, value string) error { return s.configuration.parse(value, configurationSnippet) },
 }, {
 	keys:        keys(ingressNginx, "server-snippet"),
@@ -47,6 +47,14 @@ func staticVariables(i *networkingv1.Ingress) map[string]string {
 		values["service_port"] = PortName(ports[0].Port)
 	}
 	return values
+}
+
+// addHeaderEdit applies a directive that edits headers. A location may only set some, which checkTextHeaders limits further.
+func (b *block) addHeaderEdit(name string, args []string) error {
+	if b.kind == locationBlock && name != "add_header" && name != "more_set_headers" {
+		return errNotInLocation
+	}
+	return b.addHeaderDirective(name, args, b.kind)
 }
 
 // addHeaderDirective records one nginx directive that edits headers.
@@ -135,9 +143,13 @@ var directiveName = regexp.MustCompile(`^(allow|deny|return|rewrite|set|expires|
 	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large|rewrite|content|header|body|log|default|server|send|chunked|fastcgi|modsecurity|` +
 	`mirror|brotli|http2|underscores|ignore|absolute|port|merge|tcp|opentracing|opentelemetry|uwsgi|lua|charset|valid)_[a-z_]{1,32})$`)
 
+func isDirectiveName(word string) bool {
+	return directivesByName[word] != nil || directiveName.MatchString(word)
+}
+
 // directiveLabel returns " (WORD)" for an error message, or "" if the word is not safe to quote.
 func directiveLabel(word string) string {
-	if !directiveName.MatchString(word) {
+	if !isDirectiveName(word) {
 		return ""
 	}
 	return " (" + word + ")"

@@ -19,10 +19,12 @@ var snippetWord = regexp.MustCompile(`^(?s:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|(
 
 var snippetEscapes = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n")
 
-// maxArguments is the number of arguments that nginx allows for each directive. More arguments suggest a missing semicolon.
-var maxArguments = map[string]int{
-	"allow": 1, "deny": 1, "return": 2, "rewrite": 3, "add_header": 3,
-	"proxy_set_header": 2, "grpc_set_header": 2, "proxy_hide_header": 1, "grpc_hide_header": 1,
+// maxArgumentsOf returns the number of arguments that nginx allows for a directive, or zero if no limit is known.
+func maxArgumentsOf(name string) int {
+	if group := directivesByName[name]; group != nil {
+		return group.maxArguments
+	}
+	return 0
 }
 
 var errNoSemicolon = errors.New("does not end with a semicolon; add one, and quote any value that has spaces")
@@ -31,8 +33,8 @@ func hasTooManyArguments(words []string) bool {
 	if len(words) == 0 {
 		return false
 	}
-	limit, known := maxArguments[words[0]]
-	return known && len(words)-1 > limit
+	limit := maxArgumentsOf(words[0])
+	return limit > 0 && len(words)-1 > limit
 }
 
 // directive is one nginx statement. words has its name and arguments, without quotes. Only a location has a block.
@@ -50,7 +52,7 @@ var (
 
 // syntaxError says why a directive cannot be read. rest is the text at which reading stopped.
 func syntaxError(name, rest string) error {
-	_, takesNoBlock := maxArguments[name]
+	takesNoBlock := maxArgumentsOf(name) > 0
 	opensBlock := name != "" && !takesNoBlock && strings.HasPrefix(rest, "{")
 	// The condition of an if has its own syntax, so reading can stop before the block.
 	isCondition := name == "if" || strings.HasPrefix(name, "if(")

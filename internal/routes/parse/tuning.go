@@ -17,13 +17,14 @@ var tuningKeys = keys(ingressNginx, `affinity proxy-body-size proxy-read-timeout
 
 // invalidTuning is one of tuningKeys with an invalid value.
 type invalidTuning struct {
-	key   string
-	cause error
+	// label is the key, with the directive that sets it.
+	key, label string
+	cause      error
 }
 
 // withoutInvalidTuning returns a copy of some annotations that lacks the invalid ones of tuningKeys, and those. A waived
 // annotation and one with a locked default have no effect anyway, so they stay.
-func withoutInvalidTuning(all map[string]string, locked []string) (valid map[string]string, invalid []invalidTuning) {
+func withoutInvalidTuning(all map[string]string, locked []string, directives *directiveSources) (valid map[string]string, invalid []invalidTuning) {
 	valid = map[string]string{}
 	maps.Copy(valid, all)
 	waived := splitList(all[AnnotationWaiver])
@@ -34,14 +35,14 @@ func withoutInvalidTuning(all map[string]string, locked []string) (valid map[str
 		}
 		if err := annotationsByKey[key].parse(&settings{}, strings.TrimSpace(value)); err != nil {
 			delete(valid, key)
-			invalid = append(invalid, invalidTuning{key: key, cause: err})
+			invalid = append(invalid, invalidTuning{key: key, label: directives.label(key), cause: err})
 		}
 	}
 	return valid, invalid
 }
 
 func (t invalidTuning) asAbsent() error {
-	return fmt.Errorf("annotation %s is invalid, so the fleet's default applies: %w", t.key, t.cause)
+	return fmt.Errorf("annotation %s is invalid, so the fleet's default applies: %w", t.label, t.cause)
 }
 
 // NewTypo returns the typo for which an edit of served should be held, or nil. An invalid value that counts as absent is
@@ -53,7 +54,7 @@ func (d *Declaration) NewTypo(served *Declaration) *model.Problem {
 
 	for _, t := range d.invalidTuning {
 		if !slices.ContainsFunc(served.invalidTuning, func(other invalidTuning) bool { return other.key == t.key }) {
-			return d.typoProblem(invalidAnnotation(t.key, t.cause))
+			return d.typoProblem(invalidAnnotation(t.label, t.cause))
 		}
 	}
 	return nil

@@ -70,7 +70,7 @@ metadata:
   namespace: a
   name: newer
   annotations:
-    nginx.ingress.kubernetes.io/configuration-snippet: 'gzip on; deny all;'
+    nginx.ingress.kubernetes.io/configuration-snippet: 'internal; deny all;'
 spec:
   rules:
   - {host: x.example, http: {paths: [{path: /api}]}}
