@@ -145,8 +145,8 @@ func TestPreview_RemediesForSnippetsWork(t *testing.T) {
 		{name: "redirect", objects: withSnippet("rewrite ^/a/(.*) /$1 last;"), fix: "with redirect", fixedObjects: withSnippet("rewrite ^/a/(.*) /$1 redirect;")},
 		{name: "variable", objects: withSnippet("rewrite ^ $request_uri;"), fix: "remove the directive", fixedObjects: plainIngress},
 		{name: "variable with break", objects: withSnippet("rewrite ^ /a$uri break;"), fix: "$1 to $9", fixedObjects: withSnippet("rewrite ^(.*) /a$1 break;")},
-		{name: "limit_except", objects: withSnippet("limit_except GET { deny all; }"), fix: "requestRules", fixedObjects: plainIngress, fixedSettings: methodRule},
-		{name: "method", objects: withSnippet("if ($request_method !~ ^(GET|HEAD)$) { return 403; }"), fix: "requestRules", fixedObjects: plainIngress, fixedSettings: methodRule},
+		{name: "limit_except", objects: withSnippet("limit_except GET { allow 10.0.0.0/8; deny all; }"), fix: "requestRules", fixedObjects: plainIngress, fixedSettings: methodRule},
+		{name: "method", objects: withSnippet("if ($request_method = PUT) { set $a b; return 403; }"), fix: "use only return", fixedObjects: withSnippet("if ($request_method = PUT) { return 403; }")},
 		{
 			name: "preflight", objects: withSnippet(`if ($request_method = "OPTIONS") { return 204; }`), fix: "enable-cors",
 			fixedObjects: nginxIngress("a/a", "x.example/", "enable-cors: 'true'"),

@@ -29,6 +29,7 @@ var annotationEdits = [][]string{
 	{"configuration-snippet: 'add_header A b; proxy_set_header C $host;'"},
 	{"server-snippet: 'location /x { return 200 text; }'"},
 	{"server-snippet: 'location /x { return 503 text; }'"},
+	{"configuration-snippet: 'if ($request_method = DELETE) { return 405; }'"},
 	{"denylist-source-range: '192.0.2.1, 2001:db8::/32'"},
 	{"enable-cors: 'true'", "cors-allow-origin: 'https://*.example'", "proxy-body-size: 8m"},
 	{"connection-proxy-header: close", "proxy-request-buffering: 'on'"},

@@ -17,16 +17,19 @@ func TestPaths_ArePrintedAsUsersWriteThem(t *testing.T) {
 	before := renderObjects(t, base+site("/", unprotected))
 
 	for want, objects := range map[string]string{
-		"/metrics (snippet) -> refused":        site("/", hideSemicolons(inServer(denying("/metrics")))),
-		"/a-b@c (snippet) -> refused":          site("/", hideSemicolons(inServer(denying("/a-b@c")))),
-		"/ (snippet = /metrics) -> refused":    site("/", hideSemicolons(inServer(denying("= /metrics")))),
-		"/ (snippet = /status) -> refused":     site("/", hideSemicolons(inServer(denying("~ ^/status$")))),
-		"/ (snippet ~* php$) -> refused":       site("/", hideSemicolons(inServer(denying("~* php$")))),
-		"/app/old (snippet) -> refused":        site("/app", hideSemicolons(inLocation(denying("/app/old")))),
-		"/app (snippet ~ php$) -> refused":     site("/app", hideSemicolons(inLocation(denying("~ php$")))),
-		"/old (snippet) -> redirect":           site("/", hideSemicolons(inServer("location /old { return 301 /; }"))),
-		"/ping (snippet) -> fixed response":    site("/", hideSemicolons(inServer("location /ping { return 200 ok; }"))),
-		"/@(x-y|zz) (regex) -> Service web:80": site("/@(x-y|zz)", unprotected) + accessYAML("other", host, "/app", unprotected),
+		"/metrics (snippet) -> refused":                   site("/", hideSemicolons(inServer(denying("/metrics")))),
+		"/a-b@c (snippet) -> refused":                     site("/", hideSemicolons(inServer(denying("/a-b@c")))),
+		"/ (snippet = /metrics) -> refused":               site("/", hideSemicolons(inServer(denying("= /metrics")))),
+		"/ (snippet = /status) -> refused":                site("/", hideSemicolons(inServer(denying("~ ^/status$")))),
+		"/ (snippet ~* php$) -> refused":                  site("/", hideSemicolons(inServer(denying("~* php$")))),
+		"/app/old (snippet) -> refused":                   site("/app", hideSemicolons(inLocation(denying("/app/old")))),
+		"/app (snippet ~ php$) -> refused":                site("/app", hideSemicolons(inLocation(denying("~ php$")))),
+		"/app (snippet limit_except GET HEAD) -> refused": site("/app", hideSemicolons(inLocation("limit_except GET { deny all; }"))),
+		"/ (snippet if $scheme = http) -> redirect":       site("/", hideSemicolons(inServer("if ($scheme = http) { return 301 /; }"))),
+		"/ (snippet !~ ^/api) -> refused":                 site("/", hideSemicolons(inServer("if ($uri !~ ^/api) { return 404; }"))),
+		"/old (snippet) -> redirect":                      site("/", hideSemicolons(inServer("location /old { return 301 /; }"))),
+		"/ping (snippet) -> fixed response":               site("/", hideSemicolons(inServer("location /ping { return 200 ok; }"))),
+		"/@(x-y|zz) (regex) -> Service web:80":            site("/@(x-y|zz)", unprotected) + accessYAML("other", host, "/app", unprotected),
 	} {
 		after := renderObjects(t, base+objects)
 		var text strings.Builder

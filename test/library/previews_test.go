@@ -194,7 +194,7 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 var generatedAnnotations = [][]string{
 	{"unknown: '#'"}, {"rewrite-target: /v#"}, {"upstream-vhost: v#.example"}, {"allowlist-source-range: 127.0.0.#"}, {"denylist-source-range: 127.0.0.#"},
 	{"permanent-redirect: 'https://v#.example'"}, {"configuration-snippet: 'add_header A v#;'"}, {"server-snippet: 'location /app/x { return 200 v#; }'"},
-	{"server-snippet: 'location /app/x { return 503 v#; }'"},
+	{"server-snippet: 'location /app/x { return 503 v#; }'"}, {"configuration-snippet: 'if ($host = v#.example) { return 403; }'"},
 	{"enable-cors: 'true'", "cors-allow-origin: 'https://v#.example'"}, {"app-root: /v#"}, {"use-regex: 'true'"}, {"force-ssl-redirect: 'true'"},
 	{"canary: 'true'", "canary-by-header: Origin", "canary-by-header-pattern: 'v#'"},
 	{"auth-type: basic", "auth-secret: users", "auth-realm: v#"},

@@ -137,6 +137,7 @@ func TestWeakenings_RoutineWorkHasNone(t *testing.T) {
 		"client certificates":   {path: "/", annotations: "auth-tls-secret: shop/ca", dependency: withClientCA},
 		"rewrite":               {path: "/(.*)", annotations: byPassword + ";rewrite-target: /$1", dependency: withUsers},
 		"snippet":               {path: "/", annotations: byPassword + ";" + hideSemicolons(inLocation("location ~ php$ { deny all; }")), dependency: withUsers},
+		"limit_except":          {path: "/", annotations: byPassword + ";" + hideSemicolons(inLocation("limit_except GET { deny all; }")), dependency: withUsers},
 		"fixed text":            {path: "/", annotations: byPassword + ";" + hideSemicolons(inServer("location /robots.txt { return 200 none; }")), dependency: withUsers},
 		"default password":      {path: "/", annotations: unprotected, dependency: withUsers, defaults: "annotations: {auth-type: basic, auth-secret: shop/users}"},
 	}) {
@@ -169,6 +170,9 @@ func TestWeakenings_OpeningsCannotHide(t *testing.T) {
 	office := app(fromOffice)
 	public := second(unprotected)
 	refusal := ";" + hideSemicolons(inServer("location /x { deny all; }"))
+	snippet := func(text string) string { return app(hideSemicolons(inLocation(text))) }
+	readOnly := snippet("limit_except GET { deny all; }")
+	toHTTPS := accessYAML("other", "app.example", "/other", hideSemicolons(inServer("if ($scheme = http) { return 301 https://$host; }")))
 	everyone := app(byPassword + ";satisfy: any;allowlist-source-range: 0.0.0.0/0")
 
 	renderSteps := stepRenderer(t, "")
@@ -183,6 +187,10 @@ func TestWeakenings_OpeningsCannotHide(t *testing.T) {
 		"challenge as a decoy":         {steps: []string{office + beside(someChallenge), office + public}, want: "step 1: app ServiceExposed"},
 		"redirect as a decoy":          {steps: []string{office, office + second("permanent-redirect: 'https://a.example'"), office + public}, want: "step 2: app ServiceExposed"},
 		"text as a decoy":              {steps: []string{office, office + second(hideSemicolons(inLocation("return 200 ok;"))), office + public}, want: "step 1: app ServiceExposed"},
+		"limit_except added":           {steps: []string{app(unprotected), readOnly}},
+		"limit_except removed":         {steps: []string{readOnly, app(unprotected)}, want: "step 1: app Opened"},
+		"limit_except widened":         {steps: []string{readOnly, snippet("limit_except GET PUT { deny all; }")}, want: "step 1: app Opened"},
+		"redirect in an if":            {steps: []string{office + toNext(beside("/other")), office + toNext(toHTTPS)}},
 		"renamed host":                 {steps: []string{office, moved(fromOffice)}},
 		"renamed and opened":           {steps: []string{office, moved(unprotected)}, want: "step 1: app SourcesWidened"},
 		"renamed and widened":          {steps: []string{office, toNext(moved(fromOffice + "/31"))}, want: "step 1: app SourcesWidened"},

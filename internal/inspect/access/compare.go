@@ -400,6 +400,7 @@ func (c *comparison) compareSuccessors(earlier Removed, successors []possibleRou
 		hadSomethingToLose := wasProtected || taken.requiresHTTPS() || taken.passesThrough() || taken.verification.isUsed()
 		isStillRefused := earlier.access.isRefusal && next.isRefusal
 		mayBeWeaker := hadSomethingToLose && !next.redirectsToHTTPS && !isStillRefused
+		mayBeWeaker = mayBeWeaker && (!next.isConditionalResponse() || next.pattern == taken.pattern)
 		if mayBeWeaker && !unmatched[next.pattern] && c.mayTake(next, earlier.routes) {
 			hidesAccess := next.suspended && !earlier.access.isClosedLike(next.Access)
 			switch {

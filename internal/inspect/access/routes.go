@@ -36,7 +36,7 @@ func (t *Table) Judge(namespace string, row rows.Row) (mostOpenAccess *Access, r
 	}
 
 	stepsBefore := t.checks.Steps
-	routes := t.routesReceiving(s, row)
+	routes := slices.DeleteFunc(t.routesReceiving(s, row), possibleRoute.isConditionalResponse) // the row's own has no pattern
 	t.budget.spend(namespace, t.checks.Steps-stepsBefore+len(s.Scan))
 	if t.budget.isExceeded(namespace) {
 		return nil, nil // the search may have stopped early, and missed a more open route

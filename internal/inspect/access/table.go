@@ -49,6 +49,12 @@ type possibleRoute struct {
 // requiresHTTPS reports whether a redirect to HTTPS keeps the request away from pods.
 func (r possibleRoute) requiresHTTPS() bool { return r.redirectsToHTTPS && r.reachesPods() }
 
+// isConditionalResponse reports whether the route is a redirect or a text in an if, such as one for plain HTTP. It may precede
+// every path of a host, and opens none.
+func (r possibleRoute) isConditionalResponse() bool {
+	return r.Redirects && rows.IsConditional(r.pattern)
+}
+
 func byLevel(a, b possibleRoute) int { return cmp.Compare(a.Level, b.Level) }
 
 // isUnserved reports whether the request matches no route. The level tells that apart from worstCaseAccess.

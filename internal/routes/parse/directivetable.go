@@ -152,7 +152,7 @@ var ignoredDirectives = []directiveGroup{
 const unusualNamesNote = "Names such as `api_key` pass anyway, unless a snippet [changes request headers](annotations.md#header-snippets)."
 
 var unsupportedDirectives = []directiveGroup{
-	{closes: true, description: "They refuse or slow down requests.", names: "auth_delay internal limit_except proxy_allow_upstream grpc_allow_upstream"},
+	{closes: true, description: "They refuse or slow down requests.", names: "auth_delay internal proxy_allow_upstream grpc_allow_upstream"},
 	{
 		closes: true, description: "They choose what responds to a request.",
 		names: "alias error_page http listen resolver root server server_name try_files types proxy_cache_purge proxy_pass grpc_pass",

@@ -10,9 +10,6 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/reference"
 )
 
-// blockDirectives are read by block.add, so they need no row.
-var blockDirectives = []string{"location"}
-
 func TestDirectiveTable_ClassifiesNginxIndex(t *testing.T) {
 	index, err := os.ReadFile("testdata/nginx-directives.txt")
 	if err != nil {

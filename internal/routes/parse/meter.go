@@ -185,8 +185,29 @@ func (m *meter) addRule(d *Declaration, rule Rule) {
 		m.addDraft(&rule.Snippets[at], d.Protects())
 	}
 
+	m.addSecondScan(rule)
 	m.StoredBytes += pathlessBytes(d, rule)
 	m.pathsAndBareHosts += max(1, paths+len(rule.Snippets))
+}
+
+// addSecondScan charges for the rows that are repeated if a directive has a model.RequestTest.
+func (m *meter) addSecondScan(rule Rule) {
+	if !slices.ContainsFunc(rule.Snippets, func(c Draft) bool { return c.Path.IsConditional() }) {
+		return
+	}
+
+	const lookaheadBytes = 50
+	for _, c := range slices.Concat(rule.Drafts, rule.Snippets) {
+		m.addDraft(&c, false)
+		if !c.Path.IsConditional() {
+			continue
+		}
+
+		for _, test := range c.Path.Snippet.Tests {
+			m.addRows(1, lookaheadBytes+2*len(test.Pattern))
+			m.StoredBytes += len(test.Pattern)
+		}
+	}
 }
 
 // addDraft charges for one path and its settings. If protected is true, that includes the rows that package protect may add.

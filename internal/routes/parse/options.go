@@ -39,6 +39,8 @@ type Options struct {
 	IsLibrary bool
 	// LacksProtectedPaths is true if the template has no map of protected paths, like a copy of the library of release 0.2.0.
 	LacksProtectedPaths bool
+	// LacksRequestTests is true if the template cannot evaluate a model.RequestTest, like such a copy.
+	LacksRequestTests bool
 
 	sharedHosts     []string
 	sharedClientCAs []string

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// This file turns the rules of snippets, which are their return, rewrite and location directives, into drafts. A rule of
+// This file turns the rules of snippets, which are directives such as return, rewrite and location, into drafts. A rule of
 // server-snippet makes one draft for each host. A rule of configuration-snippet makes one for each path. Package protect
 // later puts their routes among those of the paths.
 
@@ -34,6 +34,10 @@ func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options
 		p.invalidForHost = p.invalidForHost || p.out.hasHostSnippet
 		p.snippets = snippets{}
 		return
+	}
+
+	if cors := p.cors.result(); cors != nil && cors.AnyOrigin {
+		configuration.sparePreflights()
 	}
 
 	if err := p.completeAuthHeaders(); err != nil {
@@ -70,6 +74,8 @@ func (p *parser) validateSnippets(source *networkingv1.Ingress, options *Options
 	switch err := p.snippets.validateForSharedHost(); {
 	case usesSharedHost && err != nil:
 		return err
+	case options.LacksRequestTests && p.snippets.hasTests():
+		return errors.New("the fleet's template cannot enforce limit_except or this if; ask the operator to update its copy of the built-in template")
 	case routes > maxSnippetRoutes:
 		return fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
 	case server.deniesRest && p.auth.satisfyAny:
@@ -87,7 +93,8 @@ func (s *snippets) validateForSharedHost() error {
 	case slices.ContainsFunc(slices.Concat(server, configuration), snippetRule.returnsText):
 		return errors.New("a snippet has return 200 for some requests on a host that other namespaces may use; serve that text from a Service")
 	case len(server) > 0 || slices.ContainsFunc(configuration, snippetRule.isRefusal):
-		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
+		return errors.New("a snippet has a location, if, limit_except, return or rewrite that cannot be enforced on a host that other namespaces may use; " +
+			"give that path an Ingress with a source list or a redirect, or ask the operator for a rule in spec.ingress.requestRules")
 	}
 	return nil
 }
@@ -157,6 +164,10 @@ func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
 	c.enclosingPatternBytes = maxLookaheadBytes(c.Path)
 	rule.Refuses = rule.isRefusal()
 	rule.AnyPath = rule.match == everyPath
+	if len(rule.Tests) > 0 {
+		rule.match = rule.match.WithCondition(rule.condition, rule.testSteps)
+	}
+
 	c.Path = model.Path{
 		Kind:       model.Expression,
 		Value:      c.Path.Value,

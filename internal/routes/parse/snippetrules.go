@@ -26,6 +26,9 @@ type snippetRule struct {
 	refusalStatus int
 	body          *string
 	destination
+	// condition describes Tests to users, and testSteps bounds the work for them.
+	condition string
+	testSteps int
 	// precedence orders locations, the highest first.
 	precedence int
 }
@@ -53,13 +56,15 @@ const (
 	locationBlock
 )
 
-// block is a snippet, or a location in it.
+// block is a snippet, or a location or an if in it.
 //
 // Parsing flattens the directives into rules, each of which later becomes a route. For example:
 //
-//	rewrite ^/old /new permanent;   an entry of rewrites
-//	location /admin { deny all; }   an entry of locations, with the status 403
-//	return 404;                     firstReturn
+//	rewrite ^/old /new permanent;    an entry of rewrites
+//	if ($https = "") { return 403; } an entry of rewrites, with a test of the scheme
+//	limit_except GET { deny all; }   methodLimit
+//	location /admin { deny all; }    an entry of locations, with the status 403
+//	return 404;                      firstReturn
 //
 // orderedRules lists them as nginx would try them. Other directives fill headerEdits and accessList.
 type block struct {
@@ -67,11 +72,13 @@ type block struct {
 	accessList
 	text string
 	kind blockKind
-	// scope matches the paths of a locationBlock, and is otherwise nil.
+	// scope matches the paths of a locationBlock. It is nil for other blocks, and for an if that does not test the path.
 	scope               *urlpath.Expression
 	rewrites, locations []snippetRule
 	// After firstReturn, nginx runs no further return or rewrite.
 	firstReturn *snippetRule
+	// methodLimit has the rule of limit_except, if there is one.
+	methodLimit []snippetRule
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
@@ -102,7 +109,7 @@ func (b *block) parse(text string, kind blockKind) error {
 	if err != nil {
 		*b = block{}
 		if testsMethod(directives) {
-			err = fmt.Errorf("%w; to restrict methods, ask the operator for a rule in spec.ingress.requestRules, and to answer preflight requests, set enable-cors", err)
+			err = fmt.Errorf("%w; to restrict methods in another way, ask the operator for a rule in spec.ingress.requestRules, and to answer preflight requests, set enable-cors", err)
 		}
 		return fmt.Errorf("%w; move what snippets do not support to annotations or to the application", err)
 	}
@@ -149,6 +156,10 @@ func (b *block) add(d directive) error {
 		return d.err
 	case name == "location" && (len(args) == 1 || len(args) == 2):
 		return b.addLocation(args, d.block)
+	case name == "if":
+		return b.addIf(args, d.block)
+	case name == "limit_except":
+		return b.addLimitExcept(args, d.block)
 	default:
 		return b.addFromTable(name, args)
 	}
@@ -230,7 +241,7 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 	if !rule.isRedirect() && !forwards {
 		return errors.New("needs a path or a URL")
 	}
-	if b.kind == locationBlock {
+	if b.scope != nil {
 		rule.match = match.Within(b.scope)
 	}
 	if b.firstReturn == nil {
@@ -240,7 +251,7 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 }
 
 // orderedRules returns the rules in the order of nginx. The top-level rules come before the locations in a server-snippet,
-// and after them in a configuration-snippet.
+// and after them in a configuration-snippet. For a method that limit_except denies, nginx runs no return or rewrite.
 func (b *block) orderedRules() []snippetRule {
 	rules := b.rewrites
 
@@ -253,7 +264,7 @@ func (b *block) orderedRules() []snippetRule {
 	if b.kind == serverSnippet {
 		return slices.Concat(rules, b.locations)
 	}
-	return slices.Concat(b.locations, rules)
+	return slices.Concat(b.locations, b.methodLimit, rules)
 }
 
 // responses returns the rules that need no Service, up to the first one that does, because that one ends the search.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -37,13 +38,16 @@ func hasTooManyArguments(words []string) bool {
 	return limit > 0 && len(words)-1 > limit
 }
 
-// directive is one nginx statement. words has its name and arguments, without quotes. Only a location has a block.
+// directive is one nginx statement. words has its name and arguments, without quotes. Only blockDirectives have a block.
 type directive struct {
 	words []string
 	block []directive
 	// err is set if the words are incomplete.
 	err error
 }
+
+// blockDirectives are read by block.add, so they have no row in directiveTable.
+var blockDirectives = []string{"location", "if", "limit_except"}
 
 var (
 	errMalformed   = errors.New("is malformed")
@@ -54,15 +58,18 @@ var (
 func syntaxError(name, rest string) error {
 	takesNoBlock := maxArgumentsOf(name) > 0
 	opensBlock := name != "" && !takesNoBlock && strings.HasPrefix(rest, "{")
-	// The condition of an if has its own syntax, so reading can stop before the block.
-	isCondition := name == "if" || strings.HasPrefix(name, "if(")
-	if opensBlock || isCondition {
+	switch {
+	case strings.HasPrefix(name, "if("):
+		return fmt.Errorf("%w, and needs a space after if", errMalformed)
+	case opensBlock && slices.Contains(blockDirectives, name):
+		return fmt.Errorf("%w inside another block", errUnsupported)
+	case opensBlock:
 		return errUnsupported
 	}
 	return errMalformed
 }
 
-// parseDirectives splits an nginx snippet into directives. It rejects all blocks except for one level of locations.
+// parseDirectives splits an nginx snippet into directives. It rejects all blocks except for one level of blockDirectives.
 // Its errors quote only the names of directives. It continues after a malformed directive, and then returns the
 // directives together with the error, so that the caller can name all that are unusable.
 func parseDirectives(text string) (directives []directive, err error) {
@@ -70,23 +77,23 @@ func parseDirectives(text string) (directives []directive, err error) {
 		return nil, fmt.Errorf("the snippet exceeds %d bytes", maxSnippetBytes)
 	}
 
-	// words has the unfinished directive. list is where it will be appended: the top level, or the open location's block.
+	// words has the unfinished directive. list is where it will be appended: the top level, or the open block.
 	var words []string
 	list := &directives
 	for {
 		text = strings.TrimLeft(text, snippetSpace)
-		inLocation := list != &directives
-		mayOpenBlock := words != nil && words[0] == "location" && !inLocation
+		inBlock := list != &directives
+		mayOpenBlock := words != nil && slices.Contains(blockDirectives, words[0]) && !inBlock
 		atEnd := text == "" || text[0] == '}'
 		if hasTooManyArguments(words) || (atEnd && words != nil) {
 			return nil, cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list)+1, directiveLabel(words[0]), errNoSemicolon))
 		}
 
 		switch {
-		case text == "" && !inLocation:
+		case text == "" && !inBlock:
 			return directives, err
 		case text == "":
-			return nil, cmp.Or(err, errors.New("the last location does not end with a brace"))
+			return nil, cmp.Or(err, errors.New("the last block does not end with a brace"))
 		case text[0] == '#':
 			_, text, _ = strings.Cut(text, "\n")
 		case text[0] == ';' && words != nil:
@@ -98,11 +105,11 @@ func parseDirectives(text string) (directives []directive, err error) {
 			list = &directives[len(directives)-1].block
 			words = nil
 			text = text[1:]
-		case text[0] == '}' && inLocation:
+		case text[0] == '}' && inBlock:
 			list = &directives
 			text = text[1:]
 		default:
-			word, rest, ok := cutWord(text)
+			word, rest, ok := cutWord(text, words != nil && words[0] == "if")
 			text = rest
 			words = append(words, word)
 			if !ok {
@@ -117,11 +124,12 @@ func parseDirectives(text string) (directives []directive, err error) {
 }
 
 // cutWord returns the first word of text without its quotes and escapes, and the text after it. If the word is missing or
-// runs into other text, as in "a"b, ok is false and the word is returned as it was written.
-func cutWord(text string) (word, rest string, ok bool) {
+// runs into other text, as in "a"b, ok is false and the word is returned as it was written. In a condition, a
+// closing parenthesis may follow a quoted word.
+func cutWord(text string, inCondition bool) (word, rest string, ok bool) {
 	word = snippetWord.FindString(text)
 	rest = text[len(word):]
-	isDelimited := rest == "" || strings.Contains(snippetSpace+";{", rest[:1])
+	isDelimited := rest == "" || strings.Contains(snippetSpace+";{", rest[:1]) || inCondition && rest[0] == ')'
 	if word == "" || !isDelimited {
 		return word, rest, false
 	}

@@ -16,7 +16,7 @@ func TestParseDirectives_SplitsWords(t *testing.T) {
 }
 
 func TestParseDirectives_RejectsOtherSyntax(t *testing.T) {
-	for _, text := range []string{"a", ";", "a;;", `a "b;`, `a "b"c;`, `a b"c;d";`, `a "b"#c;`, `a b\;`, "if ($a) { b; }", "a; }", "location / { a;", "location / { location /a {} }", strings.Repeat("a;", maxSnippetBytes)} {
+	for _, text := range []string{"a", ";", "a;;", `a "b;`, `a "b"c;`, `a b"c;d";`, `a "b"#c;`, `a b\;`, "map $a { b; }", "if ($a) { if ($b) { c; } }", `a "b");`, "a; }", "location / { a;", "location / { location /a {} }", strings.Repeat("a;", maxSnippetBytes)} {
 		if got, err := parseDirectives(text); err == nil {
 			t.Errorf("parseDirectives(%.40q) = %.40v, want an error", text, got)
 		}
@@ -43,7 +43,7 @@ func TestBlock_TellsUnsupportedFromMalformed(t *testing.T) {
 		"if ($a) { return 403; }":                       errUnsupported,
 		`if ($a = "b") { return 403; }`:                 errUnsupported,
 		"location /a { if ($a ~ 'b') { return 403; } }": errUnsupported,
-		"limit_except GET { deny all; }":                errUnsupported,
+		"limit_except GET { allow ::1; deny all; }":     errUnsupported,
 		`add_header A "b"c;`:                            errMalformed,
 		"add_header A {b};":                             errMalformed,
 	} {
@@ -60,11 +60,28 @@ func TestBlock_AdvisesOnlyWhatItAccepts(t *testing.T) {
 		{"rewrite ^ /a?b=$arg_c break;", "variable $arg_c in", "redirect"},
 		{"rewrite ^ /a?key=$hunter2;", "unsupported variable", "hunter2"},
 		{"rewrite ^ /a%20b;", "without escapes", "break"},
-		{"limit_except GET { deny all; }", "requestRules", "GET"},
-		{"gzip on; location /a { limit_except GET { deny all; } }", "requestRules", "GET"},
-		{"if ($request_method = 'PUT') { return 405; }", "requestRules", "PUT"},
-		{"if($request_method !~ ^(GET|POST)$ ) { return 405; }", "requestRules", "GET"},
-		{"if ($host = a) { return 403; }", "is not supported", "requestRules"},
+		{"limit_except GET { allow ::1; deny all; }", "requestRules", "GET"},
+		{"gzip on; location /a { limit_except GET { deny all; } }", "inside another block", "GET"},
+		{"limit_except hunter2 { deny all; }", "needs methods among GET", "hunter2"},
+		{"limit_except GET { deny all; } limit_except PUT { deny all; }", "list all methods in one", "PUT"},
+		{"if ($request_method = 'OPTIONS') { return 204; }", "enable-cors", "OPTIONS"},
+		{"if($request_method !~ ^(GET|POST)$ ) { return 405; }", "a space after if", "GET"},
+		{"if ($host = a) { add_header A b; return 403; }", "use only return", "requestRules"},
+		{"if ($host = a) { }", "use only return", "requestRules"},
+		{"if ($host = a);", "use only return", "requestRules"},
+		{"if ($host = a) { rewrite ^ /b break; }", "redirect or permanent", "requestRules"},
+		{"if ($hunter2 = a) { return 403; }", "test one of $host", "hunter2"},
+		{"if ($host > hunter2) { return 403; }", "use one of =", "hunter2"},
+		{"if $host = hunter2 { return 403; }", "in parentheses", "hunter2"},
+		{"if ( ) { return 403; }", "in parentheses", "hunter2"},
+		{"if ($host != $hunter2) { return 403; }", "a fixed text", "hunter2"},
+		{"if ($host ~ hunter2[) { return 403; }", "RE2", "hunter2"},
+		{"if ($host = " + strings.Repeat("a", maxConditionBytes) + ") { return 403; }", "up to 256", "aaa"},
+		{`if ($host ~ ^www\.(.*)) { return 301 https://$1$request_uri; }`, "from-to-www-redirect", "requestRules"},
+		{"if ($host != a) { return 301 https://$server_name; }", "name the host", "requestRules"},
+		{"if ($request_uri ~ token=hunter2) { return 403; }", "in $uri", "hunter2"},
+		{"if ($request_uri ~* (union|select)) { return 403; }", "in $uri", "union"},
+		{"if ($request_uri = /a?b) { return 301 /; }", "in $uri", "requestRules"},
 	} {
 		err := new(block).parse(tc.text, configurationSnippet)
 		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), tc.unwanted) {

@@ -24,8 +24,15 @@ func (p *protector) confineToNamespaces(s *site, forHost []*model.Route, byPath 
 			continue
 		}
 
-		if p.reserveCopy(s, r, directive) {
+		textBytes := 0
+		if directive.Action.Kind == model.Respond {
+			textBytes = len(*directive.Action.Text) // unlike that of a refusal, it has a row for each path
+		}
+
+		if p.reserveCopies(s, directive, textBytes, r) {
 			byPath[r.From] = slices.Insert(byPath[r.From], 0, new(*directive))
+		} else {
+			closeRoute(r)
 		}
 	}
 }

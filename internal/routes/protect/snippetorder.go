@@ -45,6 +45,12 @@ func (p *protector) orderSnippets(s *site) {
 	}
 
 	o := snippetOrder{protector: p, site: s, unplacedForHost: forHost, stepsByNamespace: map[string]int{}, placed: map[model.Key]bool{}}
+	if at := slices.IndexFunc(forHost, func(r *model.Route) bool { return r.Path.IsConditional() }); at >= 0 {
+		// The requests that fail its tests are matched against copies of all later rows.
+		others := slices.DeleteFunc(slices.Concat(s.Routes, all), func(r *model.Route) bool { return r.From.Object == forHost[at].From.Object })
+		o.closesLaterPaths = !p.reserveCopies(s, forHost[at], 0, others...)
+	}
+
 	if s.HasExpressions() {
 		o.placeAllForHost()
 	}

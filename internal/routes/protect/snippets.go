@@ -135,22 +135,23 @@ func guardRefusals(s *site, snippets []*model.Route) {
 	}
 }
 
-// reserveCopy counts the row that a server-snippet's directive needs for the route r, and closes r if there is no room.
-// Package admit cannot count it, because r may belong to another Ingress.
-func (p *protector) reserveCopy(s *site, r, directive *model.Route) (fits bool) {
-	bytes := rowSize(s, r.From.Object, r.Path) + len(rows.ExpressionOf(r.Path).Pattern)
-	if directive.Action.Kind == model.Respond {
-		bytes += 2 * len(*directive.Action.Text)
+// maxCopiedBytes bounds the rows that the server-snippets of one namespace need for the routes of its other Ingresses.
+const maxCopiedBytes = 64 << 10
+
+// reserveCopies counts one more row for each of some routes, and extraBytes, on behalf of a directive of a server-snippet.
+// Package admit cannot count those. If there is no room, it reports a problem and returns false.
+func (p *protector) reserveCopies(s *site, directive *model.Route, extraBytes int, routes ...*model.Route) (fits bool) {
+	total := p.copiedBytes[directive.From.Namespace] + extraBytes
+	for _, r := range routes {
+		total += rowSize(s, r.From.Object, r.Path) + len(rows.ExpressionOf(r.Path).Pattern)
 	}
 
-	p.siblings.uncountedBytes[r.From.Namespace] += bytes
-	if p.siblings.uncountedBytes[r.From.Namespace] <= maxUncountedBytes {
-		return true
+	if total > maxCopiedBytes {
+		p.problems.Report(directive.From, model.ReasonPathUnsupported,
+			"host %s: requests get 403, because the namespace's server-snippets apply to too many paths; use a configuration-snippet in each Ingress", s.Name)
+		return false
 	}
 
-	p.problems.Report(r.From, model.ReasonPathUnsupported,
-		"host %s, path %s: requests get 403, because the server-snippet of %s applies to too many paths; use a configuration-snippet in each Ingress",
-		s.Name, model.Quote(r.Path.Declared), directive.From.Object)
-	closeRoute(r)
-	return false
+	p.copiedBytes[directive.From.Namespace] = total
+	return true
 }

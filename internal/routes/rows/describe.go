@@ -114,7 +114,7 @@ var shownSettings = []string{
 
 // impliedFlags follow from the target, or from other flags and settings.
 var impliedFlags = []string{
-	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag,
+	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag, conditionalFlag,
 }
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
@@ -147,6 +147,10 @@ func (m Maps) Describe() Description {
 		}
 
 		for _, row := range m[file].Entries {
+			if isOfSecondScan(row.Key) {
+				continue
+			}
+
 			r := d.locate(file, row)
 			value, isCopy := strings.CutPrefix(row.Value, copiedRoute)
 			key := hostAndValue{r.Host, value}

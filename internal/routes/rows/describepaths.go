@@ -22,6 +22,7 @@ import (
 //	(?-i)/metrics               shop.example/metrics (snippet)
 //	(?=/app)(?i).*?(?:\.php$)   shop.example/app (snippet ~* \.php$)
 func DescribePattern(host, pattern string) string {
+	pattern, condition := urlpath.CutCondition(pattern)
 	boundaries := snippetBoundary.FindAllStringIndex(pattern, -1)
 	if len(boundaries) == 0 {
 		return describePathPattern(host, pattern)
@@ -48,7 +49,18 @@ func DescribePattern(host, pattern string) string {
 		path = locations[0] // it says more than the enclosing path
 		locations = locations[1:]
 	}
+	if condition != "" {
+		locations = append(locations, strings.Map(printableOrSpace, unquoteLiteral(condition)))
+	}
 	return host + path + " (" + strings.TrimSpace("snippet "+strings.Join(locations, ", ")) + ")"
+}
+
+// printableOrSpace keeps the text of a malformed row from controlling a terminal.
+func printableOrSpace(r rune) rune {
+	if r < ' ' || r > '~' {
+		return ' '
+	}
+	return r
 }
 
 // describePathPattern takes a declared expression, or a result of literalPattern.
@@ -81,6 +93,10 @@ func describeLocationPattern(pattern string, ignoresCase bool) string {
 	operator := "~ "
 	if ignoresCase {
 		operator = "~* "
+	}
+	if inner, isNegated := strings.CutPrefix(pattern, "(?!"); isNegated && strings.HasSuffix(inner, ")") && !strings.Contains(inner, "(") {
+		operator = "!" + operator
+		pattern = strings.TrimSuffix(inner, ")")
 	}
 	if inner, isUnanchored := strings.CutPrefix(pattern, ".*?"); isUnanchored {
 		return operator + readablePattern(inner)

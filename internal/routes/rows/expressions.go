@@ -59,11 +59,21 @@ func (w *writer) addExpressions(sites []*model.Site) {
 	bySize := func(a, b *model.Site) int {
 		return cmp.Or(len(scanned[a])-len(scanned[b]), a.Name.Compare(b.Name))
 	}
-	for _, site := range slices.SortedFunc(maps.Keys(scanned), bySize) {
-		number := strconv.Itoa(int(crc32.ChecksumIEEE([]byte(site.Name.String())) % regexMaps))
+	sorted := slices.SortedFunc(maps.Keys(scanned), bySize)
+	for _, site := range sorted {
+		number := regexMapOf(site)
 		w.add("settings", site.Name.String()+"|regex", number)
 		w.addScan("regex-"+number, site, scanned[site])
 	}
+
+	for _, site := range sorted {
+		w.addSecondScan(site, scanned[site])
+	}
+}
+
+// regexMapOf returns the number of a site's map of expressions.
+func regexMapOf(site *model.Site) string {
+	return strconv.Itoa(int(crc32.ChecksumIEEE([]byte(site.Name.String())) % regexMaps))
 }
 
 // addScan writes the rows of one site to a map of expressions. The first row that matches a request decides.
@@ -114,6 +124,8 @@ type scanWriter struct {
 	out           *writer
 	mapName, host string
 	writtenKeys   map[string]bool
+	// isSecond is true for the rows of addSecondScan.
+	isSecond bool
 }
 
 // reserveChallenges keeps the expressions in later rows from taking an ACME challenge.
@@ -147,7 +159,12 @@ func (s *scanWriter) addRoute(r *model.Route, use expressionUse) {
 			s.add(ignoreCase, fmt.Sprintf("(?=%s).{%d}", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1), pathTooLong)
 		}
 
-		s.add(caseFlag, e.Pattern, s.out.values[r]+encodeRewrite(r.Traffic.Rewrite, e))
+		value := s.out.values[r] + encodeRewrite(r.Traffic.Rewrite, e)
+		if s.isSecond {
+			s.addRow(caseFlag+secondScanKey(s.host, r.Path.Snippet, e.Pattern), copiedRoute+value)
+		} else {
+			s.add(caseFlag, e.Pattern, value)
+		}
 	case use == noExpressions:
 		// The row only ends the scan, so that a later expression of another namespace cannot take the request.
 		s.add(matchCase, literalPattern(r.Path), keepRoute)
@@ -158,7 +175,15 @@ func (s *scanWriter) addRoute(r *model.Route, use expressionUse) {
 }
 
 func (s *scanWriter) add(caseFlag, pattern, value string) {
-	if key := caseFlag + expressionKey(s.host, pattern); !s.writtenKeys[key] {
+	if s.isSecond {
+		s.addRow(caseFlag+secondScanKey(s.host, nil, pattern), value)
+	} else {
+		s.addRow(caseFlag+expressionKey(s.host, pattern), value)
+	}
+}
+
+func (s *scanWriter) addRow(key, value string) {
+	if !s.writtenKeys[key] {
 		s.writtenKeys[key] = true
 		s.out.add(s.mapName, key, value)
 	}

@@ -103,6 +103,7 @@ func (m Maps) ObjectsWithLongKeys() (objects []model.Object) {
 func splitKey(key string) (host, path string) {
 	if expression, ok := strings.CutPrefix(ReadKey(key), "(?s)^"); ok {
 		host, path, _ = strings.Cut(expression, `\|`)
+		host, _, _ = strings.Cut(host, secondScanMark)
 		return unquoteLiteral(host), path
 	}
 	if reversed, ok := strings.CutPrefix(key, ":"); ok {

@@ -111,7 +111,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 			if file == TablesMap && sites[host] == nil && (isNamed[host] || wanted(host)) {
 				sites[host] = readHost(withoutDigest(host), "")
 			}
-			if site := sites[host]; site != nil && !site.IsGatewayHost() {
+			if site := sites[host]; site != nil && !site.IsGatewayHost() && !isOfSecondScan(row.Key) {
 				site.addRow(file, path, row)
 			}
 		}

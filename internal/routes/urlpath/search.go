@@ -77,3 +77,35 @@ func withoutCaptures(pattern string) string {
 		return start
 	})
 }
+
+// Negated returns an expression for the paths that a result of ParseSearch does not match. It has no groups.
+func (e *Expression) Negated() *Expression {
+	flag, rest, _ := strings.Cut(e.Pattern, ")")
+	return &Expression{
+		Pattern: flag + ")(?!" + withoutCaptures(rest) + ")", Prefix: "/", Starts: []string{""}, Steps: e.Steps, MaxPathBytes: e.MaxPathBytes,
+	}
+}
+
+// ValuePattern returns the pattern with which a result of ParseSearch tests one line of a text. It has no groups.
+func (e *Expression) ValuePattern() string {
+	flag, _, _ := strings.Cut(e.Pattern, ")")
+	return flag + ")" + withoutCaptures(e.LinePattern)
+}
+
+// conditionMark starts the comment that WithCondition appends to a pattern.
+const conditionMark = "(?#if:"
+
+// WithCondition returns an expression for the same paths whose pattern ends with a comment. The comment tells the readers of
+// a map that a match of the path is not enough, and gives each condition a row of its own.
+func (e *Expression) WithCondition(description string, steps int) *Expression {
+	marked := *e
+	marked.Pattern += conditionMark + QuoteLiteral(description) + ")"
+	marked.Steps += steps
+	return &marked
+}
+
+// CutCondition splits a pattern from WithCondition. The description is still quoted, and empty for other patterns.
+func CutCondition(pattern string) (pathPattern, description string) {
+	pathPattern, description, _ = strings.Cut(pattern, conditionMark)
+	return pathPattern, strings.TrimSuffix(description, ")")
+}
