@@ -28,6 +28,9 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 		for _, route := range site.Routes {
 			fmt.Fprintln(&out, "route", describeRoute(site.Name.Host, route)+noteIf(site.OnlyChallenges))
 		}
+		if site.Passthrough != nil {
+			fmt.Fprintln(&out, "passthrough", describeRoute(site.Name.Host, site.Passthrough))
+		}
 	}
 	for _, host := range r.Fleet.GatewayHosts {
 		for _, scheme := range slices.Sorted(maps.Keys(host.Tables)) {

@@ -31,6 +31,8 @@ maps:
   holdfast.gateway-expressions-6.map: {template: "{{ (ingress).Map `gateway-expressions-6` }}\n"}
   holdfast.gateway-expressions-7.map: {template: "{{ (ingress).Map `gateway-expressions-7` }}\n"}
   holdfast.gateway-listeners.map: {template: "{{ (ingress).Map `gateway-listeners` }}\n"}
+  # The route for the TLS connections of each host with ssl-passthrough. It exists only with tenants.passthroughNamespaces.
+  holdfast.passthrough.map: {template: "{{ (ingress).Map `passthrough` }}\n"}
   # The values of annotations, and the networks of source lists.
   settings.map:
     template: |

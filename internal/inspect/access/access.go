@@ -62,6 +62,8 @@ type Access struct {
 	isRefusal bool
 	// isExempt is true if the operator lets the route skip the fleet's default protections.
 	isExempt bool
+	// isStream is true if the route gets whole TLS connections.
+	isStream bool
 	// awaitsBackend is true if it is suspended until its Service exists or is granted.
 	awaitsBackend         bool
 	httpsOnly, allowsHTTP bool
@@ -109,6 +111,7 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a.suspended = route.IsSuspended()
 	a.isRefusal = route.IsRefusal()
 	a.isExempt = route.IsExempt()
+	a.isStream = route.PassesThrough()
 	a.awaitsBackend = route.AwaitsBackend()
 	a.httpsOnly = c.HTTPSOnly
 	a.allowsHTTP = c.AllowHTTP
@@ -233,7 +236,7 @@ func (a *Access) isProtected() bool {
 func (a *Access) reachesPods() bool { return a.Level != None && !a.Redirects }
 
 // passesThrough reports whether the route is open, and only its pods decrypt the connections.
-func (a *Access) passesThrough() bool { return a.Kind == model.KindTLSRoute && a.Level != None }
+func (a *Access) passesThrough() bool { return a.isStream && a.Level != None }
 
 func (a *Access) declaresSameAs(other *Access) bool {
 	return a.Object == other.Object && a.revision == other.revision

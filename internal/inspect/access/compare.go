@@ -253,7 +253,7 @@ func (c *comparison) compareHost(host string) bool {
 	}
 
 	schemes := schemesOf(before, after)
-	if mayLoseRedirect && !after.IsGatewayHost() {
+	if mayLoseRedirect && !slices.Contains(schemes, model.HTTP) {
 		schemes = append(schemes, model.HTTP)
 	}
 
@@ -318,8 +318,8 @@ func (c *comparison) comparePath(scheme, host, path string, longer []string) {
 // compareRemoved continues the comparison of a path that an earlier output stopped serving.
 func (c *comparison) compareRemoved(r Removed) {
 	s := c.after.site(r.host)
-	if r.scheme == "" && s.IsGatewayHost() {
-		// The removed route served both schemes, but a Gateway can route each of them differently.
+	if r.scheme == "" && dependsOnScheme(s) {
+		// The removed route served both schemes, but the host now routes each of them differently.
 		for _, scheme := range schemesOf(s) {
 			r.scheme = scheme
 			c.compareRemoved(r)

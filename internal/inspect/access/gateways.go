@@ -12,14 +12,16 @@ import (
 // conditionBytesPerStep is how many bytes of a row or of conditions count as one step.
 const conditionBytesPerStep = 64
 
-// schemesOf returns the schemes that must be told apart for some sites. Ingresses have the same routes for both, which
-// the empty scheme stands for.
+// schemesOf returns the schemes that must be told apart for some sites. Without ssl-passthrough, Ingresses have the same
+// routes for both, which the empty scheme stands for.
 func schemesOf(sites ...*rows.Site) []string {
-	if slices.ContainsFunc(sites, (*rows.Site).IsGatewayHost) {
+	if slices.ContainsFunc(sites, dependsOnScheme) {
 		return []string{model.HTTPS, model.HTTP}
 	}
 	return []string{""}
 }
+
+func dependsOnScheme(s *rows.Site) bool { return s.IsGatewayHost() || s.Passthrough != "" }
 
 // withTables returns a site and the tables that it names.
 func (t *Table) withTables(s *rows.Site) []*rows.Site {
@@ -46,6 +48,9 @@ func (t *Table) routesFor(site model.SiteName, path string) (found []possibleRou
 // routesByScheme is possibleRoutes for hosts of both kinds. A match with conditions may or may not apply.
 func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute) {
 	s := t.site(host)
+	if scheme == model.HTTPS && s.Passthrough != "" {
+		return []possibleRoute{{Access: t.access(s, s.Passthrough)}}
+	}
 	if !s.IsGatewayHost() {
 		found = t.possibleRoutes(s, path)
 		for at, r := range found {

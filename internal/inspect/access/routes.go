@@ -76,6 +76,8 @@ func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
 		// Another route can bypass the protection: for example, an open /admin for a.x.org hides a protected /admin for *.x.org.
 		// A public route needs no such search, because no route is more open.
 		return append(own, t.routesHiding(row)...)
+	case own[0].isStream:
+		return own // no path takes a part of a connection
 	case row.Kind == model.Expression:
 		// The first expression that matches wins, so /api/v[0-9]+ can lose requests to an earlier /api/v1/public.
 		return append(own, t.routesTriedBefore(s, row.Value)...)

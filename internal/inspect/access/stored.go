@@ -29,6 +29,7 @@ type storedAccess struct {
 	Suspended            bool     `json:"suspended,omitempty"`
 	IsRefusal            bool     `json:"refusal,omitempty"`
 	IsExempt             bool     `json:"exempt,omitempty"`
+	IsStream             bool     `json:"stream,omitempty"` // omitted for a TLSRoute, whose kind implies it
 	AwaitsBackend        bool     `json:"awaitsBackend,omitempty"`
 	ListedNetworks       int      `json:"listed,omitempty"`
 	Allow                networks `json:"allow,omitempty"`
@@ -102,6 +103,7 @@ func newStoredAccess(a *Access) storedAccess {
 	return storedAccess{
 		Level: a.Level, Kinds: a.Kinds, Redirects: a.Redirects, Revision: a.revision,
 		Suspended: a.suspended, IsRefusal: a.isRefusal, IsExempt: a.isExempt, AwaitsBackend: a.awaitsBackend,
+		IsStream:       a.isStream && a.Kind != model.KindTLSRoute,
 		ListedNetworks: a.listedNetworks, TrustedProxies: a.trustedProxies,
 		Allow: a.admitted.allow, Deny: a.admitted.deny, AnonymousAllow: a.anonymous.allow, AnonymousDeny: a.anonymous.deny,
 		LoginMethods: a.loginMethods, OneMethodSuffices: a.oneMethodSuffices,
@@ -113,6 +115,7 @@ func (s *storedAccess) access(o model.Object) *Access {
 	return &Access{
 		Object: o, Level: min(max(s.Level, Public), None), Kinds: s.Kinds, Redirects: s.Redirects, revision: s.Revision,
 		suspended: s.Suspended, isRefusal: s.IsRefusal, isExempt: s.IsExempt, awaitsBackend: s.AwaitsBackend,
+		isStream:       s.IsStream || o.Kind == model.KindTLSRoute,
 		listedNetworks: max(s.ListedNetworks, 0), trustedProxies: s.TrustedProxies,
 		audience:     audience{admitted: clients{s.Allow, s.Deny}, anonymous: clients{s.AnonymousAllow, s.AnonymousDeny}},
 		loginMethods: s.LoginMethods, oneMethodSuffices: s.OneMethodSuffices,

@@ -117,6 +117,11 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 	}
 }
 
+// PassesThrough reports whether the TLS connections for the host of an Ingress go to pods without decryption.
+func (t *Table) PassesThrough(site model.SiteName) bool {
+	return !site.IsTable() && cmp.Or(t.sites[site.Host], noSite).Passthrough != ""
+}
+
 // sortedByHost sorts the keys of sites, so that the digests of tables do not decide their order.
 func (t *Table) sortedByHost(keys iter.Seq[string]) []string {
 	return slices.SortedFunc(keys, func(a, b string) int {
@@ -222,6 +227,6 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 			}
 		}
 	}
-	return t.access(s, s.Fallback).isProtected() ||
+	return s.Passthrough != "" || t.access(s, s.Fallback).isProtected() ||
 		slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return isProtected(row.Value) })
 }

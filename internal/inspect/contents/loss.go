@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -38,13 +39,14 @@ type Loss struct {
 //   - Ending a traffic split, if its routes have servers of their own. See spareBackends.
 //   - Removing a backend with the weight 0.
 //   - Removing the row of a snippet directive, which disappears when its path is closed. See rows.IsSnippet.
+//   - Ending ssl-passthrough, which closing a path does too. The host's other routes then get its requests.
 func Lost(before, after *Table) Loss {
 	before = before.orEmpty()
 	after = after.orEmpty()
 	diff := diffTargets(before, after)
 	spare := spareBackends(before, after)
 	hadRequests := func(r Route) bool {
-		return r.Backend != rows.ClosedBackend && !rows.IsSnippet(r.Key) && !before.maps[r.Map].idle.Has(r.Key)
+		return r.Backend != rows.ClosedBackend && r.Map != rows.PassthroughMap && !rows.IsSnippet(r.Key) && !before.maps[r.Map].idle.Has(r.Key)
 	}
 	loss := Loss{
 		Routes:   filter(diff.Routes.Removed, hadRequests),
@@ -63,9 +65,13 @@ func Lost(before, after *Table) Loss {
 	return loss
 }
 
-// closedBackends returns the backends of before that had routes, all of which are closed in after.
+// closedBackends returns the backends of before that had routes, all of which are closed in after or belong to ssl-passthrough.
 func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	closed := sets.New[string]()
+	if m := before.maps[rows.PassthroughMap]; m != nil {
+		closed.Insert(slices.Collect(maps.Values(m.backends))...)
+	}
+
 	for _, r := range changed {
 		if r.Backend == rows.ClosedBackend {
 			closed.Insert(before.backendOf(r.Map, r.Key))
@@ -78,7 +84,7 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 
 	for path, m := range before.maps {
 		for key, backend := range m.backends {
-			if after.backendOf(path, key) != rows.ClosedBackend && !rows.IsSnippet(key) {
+			if after.backendOf(path, key) != rows.ClosedBackend && !rows.IsSnippet(key) && path != rows.PassthroughMap {
 				closed.Delete(backend)
 			}
 		}

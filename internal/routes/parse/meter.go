@@ -322,6 +322,10 @@ func (m *meter) addHost(d *Declaration, host string) {
 		m.addRows(2, len(host)+m.routeValueBytes)
 	}
 
+	if d.AsksForPassthrough {
+		m.addPassthrough(d, host)
+	}
+
 	if d.Client != nil {
 		m.Size = m.Plus(2, certificateCopySize) // copies of an RSA and an ECDSA certificate
 		m.addRows(1, len(host)+m.routeValueBytes)

@@ -62,7 +62,7 @@ func NewOptions(config *v1alpha1.IngressConfig) (Options, error) {
 	}
 
 	err := cmp.Or(o.validate(), o.parseHosts(), o.parseTrustedProxies(), o.parseAuthURLs(), o.parseExternalNames(),
-		o.Defaults.complete(o.ErrorPages), o.validateGatewayAPI())
+		o.Defaults.complete(o.ErrorPages), o.validateGatewayAPI(), o.validatePassthrough())
 	if c := o.Defaults.client; c != nil {
 		o.sharedClientCAs = append(o.sharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
 	}

@@ -313,6 +313,8 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 	r := &DescribedRoute{Name: host + path, Host: host, Start: path, Kind: model.Segments, Settings: Values{}}
 	switch file {
 	case prefixMap:
+	case PassthroughMap:
+		r.Name += " (ssl-passthrough)"
 	case hostsMap:
 		r.Kind = model.Fallback
 		r.Name += " (default backend)"

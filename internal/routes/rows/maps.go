@@ -19,7 +19,7 @@ import (
 //	prefix.map    example.org/app/
 //	regex-N.map   (?s)^example\.org\|PATTERN   see ScanRow
 //
-// See TablesMap for the rows of Gateways.
+// See TablesMap for the rows of Gateways, and PassthroughMap for those of ssl-passthrough.
 
 const (
 	hostsMap    = "maps/hosts.map"
@@ -30,7 +30,7 @@ const (
 )
 
 // routeMaps are the maps whose values are routes.
-var routeMaps = append([]string{hostsMap}, pathMaps...)
+var routeMaps = append([]string{hostsMap, PassthroughMap}, pathMaps...)
 
 // pathMaps are the routeMaps whose keys include a request path.
 var pathMaps = func() []string {

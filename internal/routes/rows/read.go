@@ -63,8 +63,10 @@ func (r Route) Refuses() bool {
 	return r.Backend == ClosedBackend && !r.hasFlag("500") && !r.hasFlag("503")
 }
 
-// PassesThrough is like model.Route.PassesThrough.
-func (r Route) PassesThrough() bool { return r.Object().Kind == model.KindTLSRoute }
+// PassesThrough reports whether the route gets whole TLS connections: it belongs to a TLSRoute, or is in PassthroughMap.
+func (r Route) PassesThrough() bool {
+	return r.Object().Kind == model.KindTLSRoute || isStreamBackend(r.Backend)
+}
 
 // Object returns the Ingress or the route. Its name is empty for the operator's default backend.
 func (r Route) Object() model.Object { return model.ParseRowName(r.Namespace, r.RowName) }

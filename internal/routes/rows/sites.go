@@ -44,6 +44,8 @@ type Site struct {
 	Name model.SiteName
 	// Fallback is the route for the requests that match no path.
 	Fallback string
+	// Passthrough is the route for TLS connections, or empty. With it, the other routes get only plain HTTP.
+	Passthrough string
 	// Exact and Prefixes are keyed by path. A prefix is compared with the request's path plus a slash, so the key
 	// /app/ matches /app and /app/x, whereas the key /app also matches /apple.
 	Exact, Prefixes map[string]string
@@ -118,6 +120,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 	}
 
 	readTableScans(m.tableScans(), sites)
+	m.readPassthroughs(sites)
 	return sites
 }
 
@@ -174,6 +177,7 @@ func (s *Site) Rows() (all []Row) {
 		}
 	}
 	add(model.Fallback, "", s.Fallback)
+	add(model.Segments, "/", s.Passthrough)
 	for path, value := range s.Exact {
 		add(model.Exact, path, value)
 	}
@@ -226,6 +230,7 @@ func (s *Site) rowsWithPatterns(row *ScanRow) (all []Row) {
 func (s *Site) WithoutChallenges() *Site {
 	isChallenge := func(path string) bool { return urlpath.IsChallenge(strings.TrimSuffix(path, "/")) }
 	other := &Site{Name: s.Name, Fallback: s.Fallback, Exact: maps.Clone(s.Exact), Prefixes: maps.Clone(s.Prefixes), Tables: s.Tables}
+	other.Passthrough = s.Passthrough
 	maps.DeleteFunc(other.Exact, func(path, _ string) bool { return urlpath.IsChallenge(path) })
 	maps.DeleteFunc(other.Prefixes, func(path, _ string) bool { return isChallenge(path) })
 	other.Scan = slices.DeleteFunc(slices.Clone(s.Scan), func(row ScanRow) bool {

@@ -16,10 +16,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// Holdfast terminates TLS despite ssl-passthrough, and so does ingress-nginx without --enable-ssl-passthrough. With
-// that flag, the preview refuses the Ingresses of the host. If the workload of ingress-nginx is unknown, it reports a
-// difference.
-
 // noteBodyLimits points out that HAProxy cannot limit every body.
 func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
 	const key = "proxy-body-size"

@@ -311,7 +311,7 @@ func holdExcess(decider *routes.Decider, objects *routes.Input) (problems []mode
 
 // addProblem turns a problem into a finding for its Ingress, or for the fleet if it concerns another object.
 func (p *preview) addProblem(problem model.Problem) {
-	if problem.Annotation == parse.AnnotationBufferSize || problem.Annotation == parse.AnnotationPassthrough {
+	if problem.Annotation == parse.AnnotationBufferSize || p.isJudgedByPassthroughFlag(problem) {
 		return // see compareHeaderSizes and checkPassthrough
 	}
 

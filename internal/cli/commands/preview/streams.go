@@ -6,56 +6,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	networkingv1 "k8s.io/api/networking/v1"
-
-	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// This file reports the connections that ingress-nginx forwards without reading them.
-
-const flagPassthrough = "--enable-ssl-passthrough"
-
-// useTLSRoute moves the Ingress to another class instead of deleting it, because ingress-nginx still serves it.
-const useTLSRoute = "set spec.ingress.gatewayAPI.passthrough, and serve the host with a TLSRoute; the host's Ingresses would keep it from that route, " +
-	"so give them a second IngressClass with the spec.controller of ingress-nginx, which Holdfast does not serve"
-
-// checkPassthrough judges the annotation ssl-passthrough. Holdfast ignores it, and so does ingress-nginx without its flag.
-func (p *preview) checkPassthrough() {
-	for _, i := range p.ingresses {
-		if !isTrue(annotation(i, "ssl-passthrough")) {
-			continue
-		}
-		if !p.mayHaveFlag(flagPassthrough) {
-			p.resultOf(i).add(newFinding(Works, findingPassthrough, "ssl-passthrough has no effect, as today, because ingress-nginx runs without "+flagPassthrough, ""))
-			continue
-		}
-
-		message := "ingress-nginx passes TLS through to the pods of " + parse.ObjectOf(i).String()
-		f := newFinding(Refused, findingPassthrough, message+", but Holdfast ignores ssl-passthrough and terminates TLS", useTLSRoute)
-		if !p.hasFlag(flagPassthrough) {
-			f.Verdict = Differs
-			f.Message = "if it runs with " + flagPassthrough + ", " + f.Message
-			f.Fix = "repeat the preview with the Deployment or DaemonSet of ingress-nginx; with that flag, " + useTLSRoute
-		}
-
-		// The annotation applies to whole hosts, so Holdfast would also start to serve the paths of their other Ingresses.
-		for _, other := range p.ingresses {
-			if (other == i || shareHost(i, other)) && p.shows(other.Namespace) {
-				p.resultOf(other).add(f.about("ssl-passthrough"))
-				p.printWithValues(f)
-			}
-		}
-	}
-}
-
-func shareHost(a, b *networkingv1.Ingress) bool {
-	return slices.ContainsFunc(a.Spec.Rules, func(rule networkingv1.IngressRule) bool { return rule.Host != "" && hasRuleFor(b, rule.Host) })
-}
-
-func hasRuleFor(i *networkingv1.Ingress, host string) bool {
-	return slices.ContainsFunc(i.Spec.Rules, func(rule networkingv1.IngressRule) bool { return rule.Host == host })
-}
+// This file reports the TCP and UDP ports that ingress-nginx forwards.
 
 // streamTarget matches "namespace/service:port". A first PROXY after it decodes that protocol, and a second one sends it.
 var streamTarget = regexp.MustCompile(`^([a-z0-9-]+/[a-z0-9-]+):([a-z0-9-]+)(?::[^:]*(?::([^:]*))?)?$`)
