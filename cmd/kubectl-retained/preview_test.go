@@ -225,7 +225,7 @@ func TestPreview_ExplainsAnnotations(t *testing.T) {
 	for annotation, want := range map[string]string{
 		"ssl-redirect: false":     "none of the readable Ingresses",
 		"proxy-read-timeout: 60":  "an annotation is a number, and must be a quoted string",
-		"ssl-passthrough: 'true'": "serve the host with a TLSRoute",
+		"ssl-passthrough: 'true'": "tenants.passthroughNamespaces",
 	} {
 		t.Run(annotation, func(t *testing.T) {
 			_, out, errOut := runPlugin(t, nginxIngress("a/a", "x.example/", annotation), "kubectl-retained", "preview", "-f", "-")

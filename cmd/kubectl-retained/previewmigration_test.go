@@ -38,15 +38,15 @@ func TestPreview_JudgesPassthroughByFlag(t *testing.T) {
 	runPreviewCases(t, []previewCase{
 		{name: "no flag", objects: passthrough + others + nginxController("--v=2"), want: "0 a=works b=works c=works", text: "note: ssl-passthrough has no effect"},
 		{name: "flag is off", objects: passthrough + nginxController("--enable-ssl-passthrough=False"), want: "0 a=works"},
-		{name: "flag", objects: passthrough + others + flag, want: "1 a=refused Passthrough b=refused Passthrough c=works", text: "TLSRoute"},
+		{name: "flag", objects: passthrough + others + flag, want: "1 a=refused Passthrough b=refused Passthrough c=works", text: "tenants.passthroughNamespaces"},
 		{name: "annotation is off", objects: nginxIngress("a/a", "x.example/", "ssl-passthrough: 'false'") + flag, want: "0 a=works"},
 		{name: "unknown flags", objects: passthrough, want: "1 a=differs Passthrough", text: "[a/a:ssl-passthrough]"},
 		{name: "refusal is not accepted", objects: passthrough + flag, flags: "--accept ssl-passthrough,Passthrough", want: "1 a=refused Passthrough controller=NothingToAccept"},
 		{name: "second class", objects: strings.Replace(passthrough, "Name: nginx", "Name: old", 1) + nginxIngress("a/c", "y.example/") + flag, want: "0 c=works"},
 	})
 
-	if _, values := previewValues(t, passthrough+flag, "class: nginx"); !strings.Contains(values, "# Refused: ") || strings.Contains(values, "backend-protocol") {
-		t.Errorf("want the refusal, and no advice to decrypt:\n%s", values)
+	if _, values := previewValues(t, passthrough+flag, "class: nginx"); !strings.Contains(values, "passthroughNamespaces:") || strings.Contains(values, "backend-protocol") {
+		t.Errorf("want the namespace, and no advice to decrypt:\n%s", values)
 	}
 }
 

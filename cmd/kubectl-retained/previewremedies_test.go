@@ -202,7 +202,7 @@ func TestPreview_RemediesForHostsAndServicesWork(t *testing.T) {
 			name: "default class", objects: classless, fix: "the default",
 			fixedObjects: classless + "---\n{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: nginx, annotations: {ingressclass.kubernetes.io/is-default-class: 'true'}}}\n",
 		},
-		{name: "passthrough", objects: plainIngress + passthrough, fix: "second IngressClass", fixedObjects: plainIngress + strings.Replace(passthrough, "Name: nginx", "Name: old", 1)},
+		{name: "passthrough", objects: passthrough + nginxController("--enable-ssl-passthrough"), fix: "passthroughNamespaces", fixedSettings: "tenants: {passthroughNamespaces: [a]}"},
 		{name: "unknown flags", objects: passthrough, fix: "repeat the preview", fixedObjects: passthrough + nginxController("--v=2")},
 		{name: "catch-all", objects: noCatchAll + withDefaultBackend("web", nginxIngress("a/b", "y.example/")), fix: "delete the Ingress", fixedObjects: noCatchAll},
 		{

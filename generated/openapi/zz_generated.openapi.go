@@ -2907,7 +2907,7 @@ func schema_pkg_apis_retained_v1alpha1_RoutePath(ref common.ReferenceCallback) c
 				Properties: map[string]spec.Schema{
 					"scheme": {
 						SchemaProps: spec.SchemaProps{
-							Description: "scheme is that of the Gateway's listener: http or https. It is absent for an Ingress.",
+							Description: "scheme is that of the Gateway's listener: http or https. An Ingress has one only on a host with ssl-passthrough.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

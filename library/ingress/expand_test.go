@@ -57,6 +57,8 @@ func TestExpand_ErrorsNameTheField(t *testing.T) {
 		"ingress: {defaults: {annotations: {allowlist-source-rang: x}}}": "spec.ingress.defaults.annotations:",
 		"ingress: {publish: {addresses: ['192.0.2.1:80']}}":              "spec.ingress.publish.addresses:",
 
+		"ingress: {tenants: {passthroughNamespaces: [a]}, listeners: {tlsAtLoadBalancer: true}}": "spec.ingress.tenants.passthroughNamespaces:",
+
 		"ingress: {gatewayAPI: {passthrough: true}, listeners: {tlsAtLoadBalancer: true}}": "spec.ingress.gatewayAPI.passthrough:",
 	} {
 		if _, err := Expand(decodeSpec(t, fields), "edge"); err == nil || !strings.HasPrefix(err.Error(), want) {

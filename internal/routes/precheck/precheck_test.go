@@ -152,6 +152,12 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "above a host", edit: ingress("web/new *.deep.example.org/"), want: KindTaken},
 		{name: "no host", edit: ingress("web/new /"), want: KindClosed},
 		{name: "allowed without a host", settings: "tenants: {hostlessNamespaces: [web]}", edit: ingress("web/new /")},
+		{name: "passthrough", settings: "tenants: {passthroughNamespaces: [web]}", edit: ingress(shop, "ssl-passthrough=true")},
+		{name: "passthrough without the root", settings: "tenants: {passthroughNamespaces: [web]}", edit: ingress(shop+"a", "ssl-passthrough=true")},
+		{
+			name: "passthrough with a password", settings: "tenants: {passthroughNamespaces: [web]}",
+			edit: ingress(shop, "ssl-passthrough=true", "auth-type=basic", "auth-secret=users"), want: KindDiffers, text: "terminates TLS",
+		},
 		{name: "too many routes", settings: "limits: {namespaces: {web: {routes: 1}}}", edit: ingress(shop + " shop.example.org/a"), old: served, want: KindHeld},
 		{name: "auth-url of a foreign Service", edit: ingress(shop, "auth-url=http://sso.login.svc/"), old: served, want: KindClosed, text: "authURLs"},
 		{name: "auth-url of an external server", edit: ingress(shop, "auth-url=https://login.example.net/"), want: KindClosed},

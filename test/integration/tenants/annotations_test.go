@@ -66,6 +66,7 @@ var (
 		{nginxPrefix + "whitelist-source-range", sourceLists},
 		{nginxPrefix + "denylist-source-range", sourceLists},
 		{nginxPrefix + "backend-protocol", []string{"HTTP", "https", "GRPC", "GRPCS", "FCGI"}},
+		{nginxPrefix + "ssl-passthrough", booleans},
 		{nginxPrefix + "ssl-redirect", booleans},
 		{nginxPrefix + "force-ssl-redirect", booleans},
 		{nginxPrefix + "proxy-read-timeout", timeouts},

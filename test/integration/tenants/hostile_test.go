@@ -48,6 +48,7 @@ func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructu
 			out = append(out, h.revisions(h.crowd())...)
 		}
 		out = append(out, h.objectsNearLimits()...)
+		out = append(out, h.sslPassthroughObjects()...)
 		if i == 0 && against.defaultCertificate && h.IntN(4) == 0 {
 			out = append(out, toUnstructured(h.shortHosts()))
 		}

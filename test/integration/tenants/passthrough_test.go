@@ -105,7 +105,7 @@ func (h hostile) validTLSObjects() (out []*unstructured.Unstructured) {
 // checkPassthroughViews connects to each host that the view of a TLSRoute lists. If the outsider reaches a pod, the view
 // of the most specific route for that host must say so.
 func (s *tenantSet) checkPassthroughViews(p *proxy) {
-	paths := s.viewedTLSPaths()
+	paths := s.viewedPaths(model.KindTLSRoute)
 	tried := map[string]bool{}
 	for _, path := range paths {
 		host := strings.Replace(cmp.Or(path.Host, "*"), "*", "any", 1)
@@ -138,8 +138,8 @@ func isShownAsOpen(paths []views.RoutePath, host string) bool {
 	return false
 }
 
-// viewedTLSPaths returns the paths in the views of all TLSRoutes.
-func (s *tenantSet) viewedTLSPaths() (paths []views.RoutePath) {
+// viewedPaths returns the paths in the views of all objects of a kind.
+func (s *tenantSet) viewedPaths(kind string) (paths []views.RoutePath) {
 	files := map[string][]byte{}
 	for _, a := range s.output.Artifacts {
 		if served.Reads(a.Path) {
@@ -151,7 +151,7 @@ func (s *tenantSet) viewedTLSPaths() (paths []views.RoutePath) {
 	pod := fleetstatus.Pod{Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: checksum}}
 	live := served.Live{Intent: fencing.Intent{Checksum: checksum}, Report: &fleetstatus.LeaderReport{Pods: []fleetstatus.Pod{pod}}}
 	for _, entry := range must(served.Load(checksum, files, nil)).Entries(live) {
-		if entry.Object.Kind == model.KindTLSRoute {
+		if entry.Object.Kind == kind {
 			paths = append(paths, entry.Status.Routes...)
 		}
 	}

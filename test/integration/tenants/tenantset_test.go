@@ -50,7 +50,9 @@ func serve(t *testing.T, sets []*tenantSet) {
 			// Requests for a hostile tenant must leave nothing behind, such as the counter of a rate limit.
 			s.hostileResponses = proxy.responses([]string{"site.b-tenant.example", "routes.b-tenant.example", "b-tenant.tls.example"})
 			s.responses = proxy.responses(slices.Concat(requestHosts, hostSpellings))
+			maps.Copy(s.responses, proxy.responses([]string{sslPassthroughHost}))
 			s.checkLimits(proxy)
+			s.checkSSLPassthroughViews(proxy)
 			if s.victim.gatewayAPI {
 				maps.Copy(s.responses, proxy.responses(routeHosts))
 				s.checkRuntimeUpdate(t)

@@ -109,6 +109,7 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 	for i, name := range []string{"web", "api", "fallback"} {
 		v.objects = append(v.objects, toUnstructured(serviceObject(victimNamespace, name)), toUnstructured(slice(victimNamespace, name, fmt.Sprintf("10.1.0.%d", i+1))))
 	}
+	v.objects = append(v.objects, sslPassthroughObjects(victimNamespace, sslPassthroughHost, map[string]string{})...)
 	if options.gatewayAPI {
 		v.addRoutes()
 	}
@@ -140,6 +141,9 @@ func newVictims(t *testing.T) []*victim {
 		if failure := checkTLSRoutes(s.responses); s.victim.passesThrough() && failure != "" {
 			t.Fatalf("even without other tenants, %s", failure)
 		}
+		if failure := checkSSLPassthrough(s.responses); s.victim.passthroughNamespaces() != nil && failure != "" {
+			t.Fatalf("even without other tenants, %s", failure)
+		}
 		victims[i].responses = s.responses
 		victims[i].backends = s.output.Backends
 		if !s.victim.pinned {
@@ -156,9 +160,12 @@ func newVictims(t *testing.T) []*victim {
 // compileLibrary compiles the Ingress library with the victim's options.
 func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	template := rendertest.ReadTemplate(t, "../../../manifests/examples/ingress.yaml")
+	config := &v1alpha1.IngressConfig{Tenants: v1alpha1.IngressTenants{PassthroughNamespaces: variant.passthroughNamespaces()}}
 	if variant.gatewayAPI {
-		spec := &v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{Passthrough: variant.passesThrough()}}}
-		template.Spec = *must(library.Expand(spec, template.Namespace))
+		config.GatewayAPI = &v1alpha1.GatewayAPI{Passthrough: variant.passesThrough()}
+	}
+	if variant.gatewayAPI || variant.passthroughNamespaces() != nil {
+		template.Spec = *must(library.Expand(&v1alpha1.HAProxyTemplateConfigSpec{Ingress: config}, template.Namespace))
 	}
 	set := func(path string, value any) {
 		rendertest.SetSettings(template, path+": "+string(must(json.Marshal(value))))
@@ -170,7 +177,7 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	if variant.hasDefaults() {
 		list := map[bool]string{true: "denylist-source-range", false: "allowlist-source-range"}[variant.pinned]
 		var exempt []string
-		for _, host := range slices.Concat(victimHosts, routeHosts, passthroughHosts) {
+		for _, host := range slices.Concat(victimHosts, routeHosts, passthroughHosts, []string{sslPassthroughHost}) {
 			exempt = append(exempt, host+"/")
 		}
 		set("defaults", map[string]any{
@@ -183,7 +190,7 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	}
 	if variant.pinned {
 		owners := map[string]string{}
-		for _, host := range slices.Concat(victimHosts, routeHosts, passthroughHosts) {
+		for _, host := range slices.Concat(victimHosts, routeHosts, passthroughHosts, []string{sslPassthroughHost}) {
 			owners[host] = victimNamespace
 		}
 		set("tenants.hostOwners", owners)

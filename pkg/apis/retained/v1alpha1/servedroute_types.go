@@ -174,7 +174,7 @@ type RouteFleet struct {
 // RoutePath describes what happens to the requests for one host and path. A route of the Gateway API has one
 // for each scheme, match and backend.
 type RoutePath struct {
-	// scheme is that of the Gateway's listener: http or https. It is absent for an Ingress.
+	// scheme is that of the Gateway's listener: http or https. An Ingress has one only on a host with ssl-passthrough.
 	// +optional
 	Scheme string `json:"scheme,omitempty"`
 	// host is the host name or wildcard. It is absent if the route matches all hosts.
