@@ -303,3 +303,50 @@ name: a locked default for requests
 kind: Options
 tenants: {passthroughNamespaces: [a]}
 defaults: {annotations: {backend-protocol: HTTP}, locked: [backend-protocol]}
+---
+kind: Case
+name: maintenance
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: db
+  annotations:
+    nginx.ingress.kubernetes.io/ssl-passthrough: 'true'
+    nginx.ingress.kubernetes.io/server-snippet: 'return 503 "Back at 18:00";'
+spec:
+  rules:
+  - {host: x.example, http: {paths: [{path: /}]}}
+---
+kind: Case
+name: a snippet refuses a method
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: db
+  annotations:
+    nginx.ingress.kubernetes.io/ssl-passthrough: 'true'
+    nginx.ingress.kubernetes.io/configuration-snippet: 'limit_except GET { deny all; }'
+spec:
+  rules:
+  - {host: x.example, http: {paths: [{path: /}]}}
+---
+kind: Case
+name: a snippet of another host refuses clients
+---
+kind: Ingress
+metadata: {namespace: a, name: site}
+spec:
+  rules:
+  - {host: y.example, http: {paths: [{path: /}]}}
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: rules
+  annotations:
+    nginx.ingress.kubernetes.io/server-snippet: 'allow 10.0.0.0/8; deny all;'
+spec:
+  rules:
+  - {host: y.example, http: {paths: [{path: /x, backend: {service: {name: other, port: {number: 80}}}}]}}
