@@ -45,10 +45,23 @@ var (
 	tlsIngress   = strings.Replace(plainIngress, "rules:", "tls: [{secretName: tls}], rules:", 1)
 )
 
+// baseline names what nearly every preview of ingress-nginx reports at first. previewlosses_test.go tests these findings.
+var baseline = []string{"workload", "DefaultBodySize", "RequestBuffering", "Coexistence"}
+
+// runPastBaseline runs a preview that accepts the baseline, so that its exit code depends only on the subject of the test.
+func runPastBaseline(t *testing.T, stdin string, args ...string) (exit int, out, errOut string) {
+	t.Helper()
+	return runPlugin(t, stdin, append(args, "--accept", strings.Join(baseline, ","))...)
+}
+
+func isAboutBaseline(f preview.Finding) bool {
+	return slices.ContainsFunc(baseline, func(name string) bool { return f.Reason == name || strings.HasPrefix(f.Message, "--accept "+name+" ") })
+}
+
 // previewSummary returns the exit code, each verdict with its reasons, and the reasons that concern the controller.
 func previewSummary(t *testing.T, stdin string, args ...string) (string, *preview.MigrationReport) {
 	t.Helper()
-	exit, out, errOut := runPlugin(t, stdin, append([]string{"kubectl-retained", "preview", "-o", "json"}, args...)...)
+	exit, out, errOut := runPastBaseline(t, stdin, append([]string{"kubectl-retained", "preview", "-o", "json"}, args...)...)
 	if strings.Contains(out+errOut, "hunter2") {
 		t.Errorf("the output quotes a secret:\n%s%s", out, errOut)
 	}
@@ -67,7 +80,7 @@ func previewSummary(t *testing.T, stdin string, args ...string) (string, *previe
 		}
 	}
 	for _, f := range report.Controller {
-		if f.Reason != "RequestBuffering" && f.Reason != "DefaultHSTS" { // nearly every report has these notes
+		if !isAboutBaseline(f) && f.Reason != "DefaultHSTS" { // nearly every report has that note
 			words = append(words, "controller="+f.Reason)
 		}
 	}
@@ -212,7 +225,7 @@ func TestPreview_SaysOnceHowToCopyErrorPages(t *testing.T) {
 		"":          {"X-Code", "lacks 404, 502, 503"},
 		"-o values": {"X-Code", "lacks 404, 502, 503", "custom-http-errors: 401,502"},
 	} {
-		_, out, _ := runPlugin(t, objects, strings.Fields("kubectl-retained preview -f - "+flags)...)
+		_, out, _ := runPastBaseline(t, objects, strings.Fields("kubectl-retained preview -f - "+flags)...)
 		for _, want := range wanted {
 			if got := strings.Count(strings.Join(strings.Fields(out), " "), want); got != 1 {
 				t.Errorf("with the flags %q, the output has %q %d times, want once:\n%s", flags, want, got, out)
@@ -228,7 +241,7 @@ func TestPreview_ExplainsAnnotations(t *testing.T) {
 		"ssl-passthrough: 'true'": "serve the host with a TLSRoute",
 	} {
 		t.Run(annotation, func(t *testing.T) {
-			_, out, errOut := runPlugin(t, nginxIngress("a/a", "x.example/", annotation), "kubectl-retained", "preview", "-f", "-")
+			_, out, errOut := runPastBaseline(t, nginxIngress("a/a", "x.example/", annotation), "kubectl-retained", "preview", "-f", "-")
 			if !strings.Contains(out+errOut, want) {
 				t.Errorf("the output lacks %q:\n%s%s", want, out, errOut)
 			}
@@ -254,7 +267,7 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 		strings.Replace(nginxIngress("b/unlisted", "unlisted.example/"), "rules:", "tls: [{hosts: [ca.example], secretName: tls}], rules:", 1)
 	defaults := t.TempDir() + "/defaults.yaml"
 	write(t, defaults, "spec: {ingress: {}}")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", defaults)
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", defaults)
 	if !strings.HasSuffix(out, "9 (works: 0, differs: 2, refused: 7)\n") || strings.Contains(out, "hunter2") || !strings.Contains(out, "not checked: Service b/web") {
 		t.Fatalf("unexpected output:\n%s", out)
 	}
@@ -273,7 +286,7 @@ func TestPreview_PrintedValuesKeepWildcardAboveForeignHost(t *testing.T) {
 		t.Errorf("result = %q, want only the wildcard to differ", got)
 	}
 
-	_, printed, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	_, printed, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, printed)
 	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works b=works" {
@@ -292,7 +305,7 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "mostly tuning: proxy-real-ip-cidr, worker-processes") {
 		t.Errorf("got:\n%s\nwant %s", out, want)
 	}
@@ -308,7 +321,7 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 
 func TestPreview_ValuesSayWhatTheyLack(t *testing.T) {
 	objects := plainIngress + webService("type: ExternalName, externalName: web.b.svc") + nginxConfigMap("block-user-agents: a, use-forwarded-headers: 'true', worker-processes: '1'")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set spec.ingress.listeners.trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the values lack %q:\n%s", want, out)
@@ -333,7 +346,7 @@ func TestPreview_AdvisesOnConnections(t *testing.T) {
 		{"guarded routes", nginxIngress("a/b", "x.example/b", "limit-rps: '1'"), "", "//api/x", 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			_, out, _ := runPlugin(t, plainIngress+tc.objects, strings.Fields("kubectl-retained preview -f - "+tc.output)...)
+			_, out, _ := runPastBaseline(t, plainIngress+tc.objects, strings.Fields("kubectl-retained preview -f - "+tc.output)...)
 			if strings.Count(out, tc.text) != tc.count {
 				t.Errorf("want %q %d times:\n%s", tc.text, tc.count, out)
 			}
@@ -353,7 +366,7 @@ func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
 			if got, _ := previewSummary(t, tc.objects, "-f", "-"); got != tc.before {
 				t.Errorf("without the values: result = %q, want %q", got, tc.before)
 			}
-			_, out, _ := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+			_, out, _ := runPastBaseline(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 			if !strings.Contains(out, "\n    limits:\n      maxHeaderBytes: "+tc.bytes) || strings.Contains(out, "Not carried over") {
 				t.Errorf("want all keys carried over as maxHeaderBytes %s:\n%s", tc.bytes, out)
 			}
@@ -369,7 +382,7 @@ func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
 func TestPreview_NamesRiskOfPrivateNetworks(t *testing.T) {
 	for _, name := range []string{"web.b.svc.cluster.local", "db.a", "10.0.0.1"} {
 		for _, format := range []string{"table", "values"} {
-			_, out, _ := runPlugin(t, plainIngress+webService("type: ExternalName, externalName: "+name), "kubectl-retained", "preview", "-f", "-", "-o", format)
+			_, out, _ := runPastBaseline(t, plainIngress+webService("type: ExternalName, externalName: "+name), "kubectl-retained", "preview", "-f", "-", "-o", format)
 			explains := strings.Contains(out, "tenants.externalNames.allowedNetworks") && strings.Contains(out, "without its protections")
 			if !explains || strings.Contains(out, "allowedNetworks:") {
 				t.Errorf("%s: want the setting and its risk, but no value for it:\n%s", name, out)
@@ -381,7 +394,7 @@ func TestPreview_NamesRiskOfPrivateNetworks(t *testing.T) {
 func TestPreview_ReportsFleetWideFindingsOnce(t *testing.T) {
 	objects := nginxIngress("a/a", "x.example/", "proxy-body-size: 1m") + nginxIngress("a/b", "y.example/", "proxy-body-size: 2m") +
 		nginxConfigMap("server-snippet: a, proxy-read-timeout: '5'")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-")
 	for _, want := range []string{"proxy-body-size", "sets server-snippet", "sets proxy-read-timeout", "Differences for the whole fleet: 2"} {
 		if strings.Count(out, want) != 1 {
 			t.Errorf("want %q once:\n%s", want, out)
@@ -391,7 +404,7 @@ func TestPreview_ReportsFleetWideFindingsOnce(t *testing.T) {
 
 func TestPreview_ValuesTrustLoginOfAnotherNamespace(t *testing.T) {
 	objects := nginxIngress("a/a", "x.example/", "auth-url: 'https://$host/oauth2/auth'") + nginxIngress("sso/b", "x.example/oauth2")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, out)
 	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works b=works" {
@@ -524,7 +537,7 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		{"annotation of another controller", strings.Replace(plainIngress, "team: x", "nginx.org/client-max-body-size: 1m", 1), 0, "client-max-body-size"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			exit, out, errOut := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-")
+			exit, out, errOut := runPastBaseline(t, tc.objects, "kubectl-retained", "preview", "-f", "-")
 			if exit != tc.exit || !strings.Contains(out, tc.text) {
 				t.Errorf("exit code = %d, want %d and %q in:\n%s%s", exit, tc.exit, tc.text, out, errOut)
 			}
@@ -562,13 +575,13 @@ func TestPreview_PrintsSafeAndValidValues(t *testing.T) {
 		{"address with a zone", nginxConfigMap("enable-real-ip: 'true', proxy-real-ip-cidr: 'fe80::1%eth0'"), "Differs: enable-real-ip", "eth0", 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			_, out, _ := runPlugin(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+			_, out, _ := runPastBaseline(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 			if !strings.Contains(out, tc.want) || strings.Contains(out, tc.unwanted) {
 				t.Errorf("want %q and not %q in:\n%s", tc.want, tc.unwanted, out)
 			}
 			values := t.TempDir() + "/values.yaml"
 			write(t, values, out)
-			if exit, out, errOut := runPlugin(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "--values", values); exit != tc.exit {
+			if exit, out, errOut := runPastBaseline(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "--values", values); exit != tc.exit {
 				t.Errorf("with the values: exit code = %d, want %d:\n%s%s", exit, tc.exit, out, errOut)
 			}
 		})
@@ -580,8 +593,8 @@ func previewValues(t *testing.T, objects, settings string) (exit int, values str
 	t.Helper()
 	file := t.TempDir() + "/values.yaml"
 	write(t, file, "spec: {ingress: {"+settings+"}}")
-	exit, _, _ = runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file)
-	_, values, _ = runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file, "-o", "values")
+	exit, _, _ = runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file)
+	_, values, _ = runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file, "-o", "values")
 	return exit, values
 }
 

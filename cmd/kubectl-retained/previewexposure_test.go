@@ -35,7 +35,7 @@ func previewWithValues(t *testing.T, objects, values string, args ...string) (ex
 		args = append(args, "--values", file)
 	}
 
-	exit, out, errOut := runPlugin(t, plainIngress+objects, append([]string{"kubectl-retained", "preview", "-f", "-"}, args...)...)
+	exit, out, errOut := runPastBaseline(t, plainIngress+objects, append([]string{"kubectl-retained", "preview", "-f", "-"}, args...)...)
 	return exit, out + errOut
 }
 

@@ -16,7 +16,7 @@ func runPreviewCases(t *testing.T, cases []previewCase) {
 			if got, _ := previewSummary(t, tc.objects, args...); got != tc.want {
 				t.Errorf("result = %q, want %q", got, tc.want)
 			}
-			if _, out, _ := runPlugin(t, tc.objects, append([]string{"kubectl-retained", "preview"}, args...)...); !strings.Contains(out, tc.text) {
+			if _, out, _ := runPastBaseline(t, tc.objects, append([]string{"kubectl-retained", "preview"}, args...)...); !strings.Contains(out, tc.text) {
 				t.Errorf("the output lacks %q:\n%s", tc.text, out)
 			}
 		})
@@ -72,7 +72,7 @@ func TestPreview_AcceptsOnlyNamedDifferences(t *testing.T) {
 func TestPreview_NeverAdvisesEditingIngressNginx(t *testing.T) {
 	objects := tlsIngress + nginxController("--annotations-prefix=x, --default-ssl-certificate=a/b") + nginxConfigMap(`use-forwarded-headers: 'true',
 		compute-full-forwarded-for: 'true', hsts-max-age: '600', whitelist-source-range: x, global-auth-url: 'http://a.b/', global-auth-method: GET, server-snippet: x`)
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-")
 	for _, advice := range []string{"remove the key", "in the ConfigMap", "rename", "correct it", "correct or", "move its"} {
 		if strings.Contains(out, advice) {
 			t.Errorf("the output has %q:\n%s", advice, out)
@@ -87,7 +87,7 @@ func TestPreview_NamesTCPAndUDPPorts(t *testing.T) {
 	objects := plainIngress + nginxController("--tcp-services-configmap=old/tcp, --udp-services-configmap=old/udp") +
 		ports("tcp", "'22': 'git/ssh:2222', '25': 'mail/smtp:smtp::PROXY', '26': hunter2") + ports("udp", "'53': 'dns/dns:53'")
 	for _, format := range []string{"table", "values"} {
-		_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", format)
+		_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", format)
 		for _, want := range []string{
 			"TCP port 22 to port 2222 of the Service git/ssh", "TCP port 25 to port smtp of the Service mail/smtp", "TCP port 26",
 			"UDP port 53 to port 53 of the Service dns/dns", "must send the PROXY protocol",

@@ -38,7 +38,7 @@ func TestPreview_RefusesNothingForUnknownSettings(t *testing.T) {
 				t.Errorf("with the default settings: result = %q, not checked: %q", got, report.NotChecked)
 			}
 
-			_, printed, _ := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+			_, printed, _ := runPastBaseline(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 			write(t, values, printed)
 			if got, _ := previewSummary(t, tc.objects, "-f", "-", "--values", values); strings.Contains(got, "refused") == tc.isSuggested {
 				t.Errorf("result = %q with the printed values:\n%s", got, printed)

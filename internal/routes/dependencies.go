@@ -12,8 +12,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 )
 
-// MissingEntries returns, by the path of a list in spec.user, the entries that the operator would have to add for the
-// objects of a namespace, or of all namespaces if it is empty. needsHost selects the paths for which a host should be granted.
+// MissingEntries returns, by the path of a list in spec.ingress, the entries that the operator would have to add for the
+// objects of a namespace, or of all namespaces if it is empty. needsHost selects the paths without a host that should be served.
+// It never shares a host, because that is safe only together with the choice of an owner.
 func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) bool) map[string][]string {
 	missing := map[string][]string{}
 	addIf := func(condition bool, option, entry string) {
@@ -29,9 +30,8 @@ func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) b
 		}
 
 		for draft := range m.Drafts {
-			isRefused := !draft.Site.IsZero() && !draft.IsChallenge() && !r.objects.Hosts.MayUse(m.Namespace, draft.Site) && needsHost(draft.From)
+			isRefused := !draft.IsChallenge() && !r.objects.Hosts.MayUse(m.Namespace, model.AnySite) && needsHost(draft.From)
 			addIf(isRefused && draft.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
-			addIf(isRefused && draft.Site != model.AnySite, "tenants.sharedHosts", draft.Site.String())
 
 			mayUseClusterIP := options.Tenants.ServiceUpstreamNamespaces.Has(m.Namespace)
 			addIf(draft.Traffic.ClusterIP && !mayUseClusterIP, "tenants.serviceUpstreamNamespaces", m.Namespace)

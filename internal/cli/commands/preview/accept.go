@@ -10,7 +10,7 @@ import (
 // acceptDifferences turns the differences that the operator has named into notes, and notes the names that match none.
 func (p *preview) acceptDifferences() {
 	accepted := sets.New(p.Accepted...)
-	unused := accepted.Clone()
+	unused := accepted.Difference(p.missing)
 	accept := func(scope string, findings []Finding) {
 		for at := range findings {
 			f := &findings[at]

@@ -23,7 +23,7 @@ type globalSetting struct {
 	fix string
 	// protects is true if requests that the setting denies could reach the applications.
 	protects bool
-	// unnoticed is true if visitors and applications work the same without the setting, so that it gets only a note.
+	// unnoticed is true if the setting has no effect by itself, so that it gets only a note.
 	unnoticed bool
 	// isOverridden reports whether the annotations of an Ingress replace the key. It is nil if none can.
 	isOverridden func(i *networkingv1.Ingress, key string) bool
@@ -57,7 +57,7 @@ var globalSettings = []globalSetting{
 	{keys: "block-user-agents", protects: true, fix: addRules + "http-request deny if { req.fhdr(User-Agent) -i -m reg 'EXPRESSION' }"},
 	{keys: "block-referers", protects: true, fix: addRules + "http-request deny if { req.fhdr(Referer) -i -m reg 'EXPRESSION' }"},
 	{
-		keys:     "enable-modsecurity enable-owasp-modsecurity-crs",
+		keys:     "enable-modsecurity enable-owasp-modsecurity-crs modsecurity-snippet",
 		harmless: off,
 		protects: true,
 		fix:      "put a web application firewall in front of the fleet",
@@ -67,7 +67,8 @@ var globalSettings = []globalSetting{
 		protects: true,
 		fix:      "review it, and copy its access rules to spec.ingress.requestRules",
 	},
-	{keys: "proxy-body-size " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
+	{keys: "bind-address", protects: true, fix: "set spec.ingress.listeners.addresses, or restrict who can reach the proxies"},
+	{keys: keyBodySize + " " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set spec.ingress.listeners.trustedProxies for an HTTP load balancer, or source lists apply to its address; without one, nothing is needed"},
@@ -89,14 +90,24 @@ var globalSettings = []globalSetting{
 	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
 	{keys: "keep-alive", harmless: []string{"65"}, fix: "set spec.ingress.limits.keepAliveSeconds to a number from 1 to 99999"},
 	{keys: headerSizeKeys},
-	{keys: "disable-access-log gzip-types", harmless: off, unnoticed: true},
-	{keys: "use-gzip enable-brotli", harmless: off, unnoticed: true, fix: "set spec.ingress.traffic.compressedTypes to compress responses with gzip"},
+	{keys: "use-gzip", harmless: off, isReplaced: compresses, fix: "set spec.ingress.traffic.compressedTypes"},
+	{keys: "enable-brotli", harmless: off, fix: "the proxies compress only with gzip, and only the types in spec.ingress.traffic.compressedTypes"},
+	{keys: "disable-access-log disable-http-access-log", harmless: off, fix: "set spec.ingress.accessLog.enabled"},
 	{
-		keys: "log-format-upstream log-format-escape-json", harmless: off, unnoticed: true,
-		fix: "the access log has other fields, so adapt what parses it, or set spec.ingress.accessLog.format to json or to an HAProxy log format",
+		keys: "skip-access-log-urls", isReplaced: logsNothing,
+		fix: "these requests would be logged with their queries, so give their paths an Ingress with enable-access-log: \"false\", or filter them in your log collector",
 	},
-	// A rule or a header that uses the variables of GeoIP has its own finding.
-	{keys: "use-geoip use-geoip2 enable-opentelemetry main-snippet", harmless: off, unnoticed: true, fix: noSuchSetting},
+	{
+		keys: "log-format-upstream", isReplaced: func(o *parse.Options) bool { return logsNothing(o) || o.AccessLog.Format != "text" },
+		fix: "the access log has other fields, including the query, so adapt what parses it, or set spec.ingress.accessLog.format to json or to an HAProxy log format",
+	},
+	{
+		keys: "enable-syslog access-log-path http-access-log-path", harmless: []string{"false", "/dev/stdout", "/var/log/nginx/access.log"},
+		isReplaced: logsNothing, fix: "collect the access log from the proxies' standard output, or set spec.ingress.accessLog.enabled to false",
+	},
+	{keys: "enable-opentelemetry enable-opentracing", harmless: off, fix: traceInApplications},
+	// A rule, a header or a log format that uses the variables of GeoIP has its own finding.
+	{keys: "use-geoip use-geoip2", harmless: off, unnoticed: true, fix: noSuchSetting},
 	{keys: keyFullChain, harmless: off, fix: readChain},
 	{keys: "global-auth-signin global-auth-signin-redirect-param global-auth-request-redirect", fix: sameAuthAnnotation},
 	{
@@ -104,12 +115,16 @@ var globalSettings = []globalSetting{
 		harmless: []string{"/.well-known/acme-challenge"},
 		fix:      "give these paths an Ingress of their own",
 	},
+	{keys: "proxy-redirect-from proxy-redirect-to proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
+	{keys: "limit-rate", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
 	{
-		keys:         "limit-rate proxy-redirect-from proxy-cookie-domain proxy-cookie-path",
-		harmless:     off,
-		isOverridden: hasAnnotation,
-		fix:          noSuchSetting,
+		keys: "proxy-next-upstream proxy-next-upstream-tries", harmless: []string{"error", "error timeout", "3"},
+		fix: "only failed connections are retried, unless you set spec.ingress.traffic.retryUnanswered, so let clients retry the rest",
 	},
+	{keys: "use-http2", harmless: []string{"true"}, fix: noSuchSetting},
+	{keys: "proxy-http-version", harmless: []string{"1.1"}, fix: noSuchSetting},
+	{keys: "http-redirect-code", harmless: []string{"308"}, fix: "make sure that clients follow redirects with the status 308"},
+	{keys: "limit-conn-zone-variable", harmless: []string{"$binary_remote_addr"}, fix: "rate limits count by client address, so check whether they suffice"},
 	{keys: "service-upstream stream-snippet proxy-add-original-uri-header", harmless: off, fix: noSuchSetting},
 }
 
@@ -119,15 +134,20 @@ const (
 )
 
 const (
-	sameAnnotation     = "set the annotation of the same name on each Ingress that needs it"
-	correctValue       = "the value is invalid or exceeds a limit of the annotation of the same name, so set a corrected or shorter one in spec.ingress.defaults.annotations"
-	sameAuthAnnotation = "set it and auth-url in spec.ingress.defaults.annotations, without the prefix global-"
-	addRules           = "deny these requests in spec.ingress.requestRules, with rules such as "
-	readChain          = "X-Forwarded-For has only the verified client, so let applications read the chain from X-Original-Forwarded-For"
-	noSuchSetting      = "Holdfast has no such setting, so check whether the applications depend on it"
+	sameAnnotation      = "set the annotation of the same name on each Ingress that needs it"
+	correctValue        = "the value is invalid or exceeds a limit of the annotation of the same name, so set a corrected or shorter one in spec.ingress.defaults.annotations"
+	sameAuthAnnotation  = "set it and auth-url in spec.ingress.defaults.annotations, without the prefix global-"
+	addRules            = "deny these requests in spec.ingress.requestRules, with rules such as "
+	readChain           = "X-Forwarded-For has only the verified client, so let applications read the chain from X-Original-Forwarded-For"
+	traceInApplications = "the proxies start no traces and add no spans, so start the traces in the applications"
+	noSuchSetting       = "Holdfast has no such setting, so check whether the applications depend on it"
 )
 
 func trustsProxies(o *parse.Options) bool { return len(o.TrustedProxies) > 0 }
+
+func compresses(o *parse.Options) bool { return len(o.Traffic.CompressedTypes) > 0 }
+
+func logsNothing(o *parse.Options) bool { return !*o.AccessLog.Enabled }
 
 func hasAnnotation(i *networkingv1.Ingress, name string) bool { return annotation(i, name) != "" }
 
@@ -226,10 +246,14 @@ func (p *preview) requireTrafficFrom() {
 
 	comment := "Note: networkPolicy.trafficFrom has the networks of " + keyRealIPNetworks + "; unlike with ingress-nginx, other addresses cannot connect at all"
 	if len(p.report.TrafficFrom) == 0 {
+		if p.HasTrafficFrom {
+			return
+		}
+
 		comment = "Required: with proxyProtocol, any pod could claim any client address, so Helm refuses these values without the network of your load balancer; " +
 			"add --set 'networkPolicy.trafficFrom[0].ipBlock.cidr=CIDR'"
 	}
-	p.report.Omissions = append(p.report.Omissions, comment)
+	p.report.omit(comment, "")
 }
 
 // proxyProtocolPeers returns the networks whose PROXY header ingress-nginx trusts, or nil if it trusts everyone's.
@@ -259,23 +283,26 @@ func requiredKey(key string) string {
 	return ""
 }
 
-// settingOf returns a copy of the entry of globalSettings for a key. An unknown key gets an entry without a fix.
+// settingOf returns a copy of the entry of globalSettings for a key. A key that only tunes nginx gets an entry without a fix.
 func settingOf(key string) globalSetting {
 	for _, s := range globalSettings {
 		if slices.Contains(strings.Fields(s.keys), key) {
 			return s
 		}
 	}
-	return globalSetting{keys: key}
+	if isTuningKey(key) {
+		return globalSetting{keys: key}
+	}
+	return globalSetting{keys: key, harmless: off, fix: noSuchSetting}
 }
 
 // noteOmitted lists a key that was not translated, according to its consequence.
 func (p *preview) noteOmitted(key string, s *globalSetting) {
 	switch r := p.report; {
 	case s.protects:
-		r.Omissions = slices.Insert(r.Omissions, 0, fmt.Sprintf("PROTECTION LOST: %s; %s", key, s.fix))
+		r.omitProtection(key, s.fix)
 	case s.fix != "" && !s.unnoticed:
-		r.Omissions = append(r.Omissions, fmt.Sprintf("Differs: %s; %s", key, s.fix))
+		r.omit("Differs: "+key, s.fix)
 	default:
 		r.NotCarriedOver = slices.Insert(r.NotCarriedOver, 0, key)
 	}

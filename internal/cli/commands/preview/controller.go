@@ -129,9 +129,9 @@ func mayConfigureIngressNginx(c *corev1.ConfigMap) bool {
 
 // compareController reports the flags and settings of ingress-nginx that Holdfast does not read.
 func (p *preview) compareController() {
-	if len(p.controllers) == 0 {
-		p.notChecked("the flags of ingress-nginx, such as --default-ssl-certificate, because its Deployment or DaemonSet was not found")
-	}
+	p.requireWorkload()
+	p.requireClass()
+	p.requireNoAddress()
 
 	p.balancerEndsTLS = p.options.Listeners.TLSAtLoadBalancer
 	for _, flags := range p.controllers {
@@ -148,7 +148,6 @@ func (p *preview) compareController() {
 
 	configMaps := p.configMaps
 	p.noteBodyLimits(configMaps)
-	p.suggestBuffering(configMaps)
 	p.compareHeaderSizes(configMaps)
 	p.compareErrorPages(configMaps)
 	bufferSize := ""
@@ -157,29 +156,15 @@ func (p *preview) compareController() {
 		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
 	}
 
+	for _, d := range nginxDefaults {
+		p.compareDefault(d)
+	}
+
 	p.requireTrafficFrom()
 	p.requireTrafficPolicy()
 	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool {
 		return c.Data["global-auth-url"] != ""
 	}))
-}
-
-// findConfigMaps returns the ConfigMaps that the workloads of ingress-nginx name or, failing that, the likely ones.
-// It notes in the report if one is missing.
-func (p *preview) findConfigMaps() []*corev1.ConfigMap {
-	named := configMapNames(p.controllers)
-	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool {
-		return !slices.Contains(named, configMapObject(c))
-	})
-	if len(configMaps) == 0 {
-		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool {
-			return !mayConfigureIngressNginx(c)
-		})
-	}
-	if len(configMaps) < max(1, len(named)) {
-		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
-	}
-	return configMaps
 }
 
 func configMapObject(c *corev1.ConfigMap) model.Object {
@@ -200,9 +185,7 @@ func (p *preview) addGlobalWithValues(f Finding) {
 
 func (p *preview) printWithValues(f Finding) {
 	label := map[Compatibility]string{Works: "Note", Differs: "Differs", Refused: "Refused"}[f.Verdict]
-	if omission := label + ": " + f.Message + "; " + f.Fix; !slices.Contains(p.report.Omissions, omission) {
-		p.report.Omissions = append(p.report.Omissions, omission)
-	}
+	p.report.omit(label+": "+f.Message, f.Fix)
 }
 
 func (p *preview) compareFlags(flags map[string]string) {
@@ -218,6 +201,7 @@ func (p *preview) compareFlags(flags map[string]string) {
 	}
 
 	isUnwatched := func(i *networkingv1.Ingress) bool { return i.Namespace != flags["--watch-namespace"] }
+	isExternalName := func(s *corev1.Service) bool { return s.Spec.Type == corev1.ServiceTypeExternalName }
 	const allNamespaces = "make sure that no other namespace has Ingresses of the class that must stay unserved"
 	for _, flag := range []struct {
 		name, fix  string
@@ -226,6 +210,12 @@ func (p *preview) compareFlags(flags map[string]string) {
 	}{
 		{"--default-ssl-certificate", "set spec.ingress.tls.defaultCertificate to that Secret", p.options.DefaultCertificate.Name != "", true},
 		{"--default-backend-service", "set spec.ingress.traffic.defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Name != "", true},
+		{"--enable-metrics", "rewrite alerts, dashboards and autoscalers that use nginx_ingress_controller_* for the traffic metrics of Holdfast", isFalse(flags["--enable-metrics"]), false},
+		{"--enable-ssl-chain-completion", "put the intermediate certificates into tls.crt of each Secret", isFalse(flags["--enable-ssl-chain-completion"]), false},
+		{
+			"--disable-svc-external-name", "remove the paths to ExternalName Services that must stay unserved",
+			isFalse(flags["--disable-svc-external-name"]) || !slices.ContainsFunc(p.in.Services, isExternalName), false,
+		},
 		{"--watch-namespace", allNamespaces, false, false},
 		{"--watch-namespace-selector", allNamespaces, false, false},
 		{
@@ -255,7 +245,7 @@ func (p *preview) checkPublishedService(flags map[string]string) {
 	at := slices.IndexFunc(p.in.Services, func(s *corev1.Service) bool { return s.Namespace+"/"+s.Name == name })
 	if at < 0 {
 		if name != "" {
-			p.notChecked("whether a load balancer terminates TLS, because the Service %s was not found", name)
+			p.reportMissing("publish-service/"+name, "whether a load balancer terminates TLS or keeps clients out, because the Service "+name+" was not found")
 		}
 		return
 	}

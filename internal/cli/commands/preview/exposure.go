@@ -62,16 +62,13 @@ func (p *preview) compareExposure() {
 func (p *preview) printService(s ProxyService) {
 	p.report.ProxyService = &s
 	if !s.isRestricted() {
-		p.report.Omissions = append(p.report.Omissions,
-			"Note: proxy.service admits all clients; if something else restricts the load balancer of ingress-nginx, such as a firewall or a label of its Service, copy that too")
+		p.report.omit("Note: proxy.service admits all clients; if something else restricts the load balancer of ingress-nginx, such as a firewall or a label of its Service, copy that too", "")
 	}
 	if s.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyCluster {
-		p.report.Omissions = append(p.report.Omissions,
-			"Note: the traffic policy is Cluster, as for ingress-nginx, so clients can appear as nodes and pass allow lists for private networks; Local preserves their addresses")
+		p.report.omit("Note: the traffic policy is Cluster, as for ingress-nginx, so clients can appear as nodes and pass allow lists for private networks; Local preserves their addresses", "")
 	}
 	if s.registersPodsWithAWS() {
-		p.report.Omissions = append(p.report.Omissions,
-			"Note: namespaceLabels makes each rollout wait until AWS has registered the new proxies, so pass --timeout 20m to Helm")
+		p.report.omit("Note: namespaceLabels makes each rollout wait until AWS has registered the new proxies, so pass --timeout 20m to Helm", "")
 	}
 }
 
@@ -93,8 +90,9 @@ func (p *preview) requireTrafficPolicy() {
 		}
 	}
 
-	p.report.Omissions = append(p.report.Omissions,
-		"Note: with these listeners, Helm refuses a load balancer until you set proxy.service.externalTrafficPolicy; Local preserves the clients' addresses")
+	if p.ProxyService.ExternalTrafficPolicy == "" {
+		p.report.omit("Note: with these listeners, Helm refuses a load balancer until you set proxy.service.externalTrafficPolicy; Local preserves the clients' addresses", "")
+	}
 }
 
 // compareBalancer reports the restrictions of a load balancer in one finding, and each other setting in its own.
@@ -110,7 +108,7 @@ func (p *preview) compareBalancer(b loadBalancer, printed ProxyService, hasSibli
 		fix := installValues
 		if lost := b.exposureDifferences(printed); len(lost) > 0 {
 			fix = useOwnFleet
-			p.report.Omissions = slices.Insert(p.report.Omissions, 0, "PROTECTION LOST: "+problem+strings.Join(lost, ", ")+"; "+fix)
+			p.report.omitProtection(problem+strings.Join(lost, ", "), fix)
 			lackedByPrinted.Delete(lost...)
 		}
 		if missing := b.exposureDifferences(given); len(missing) > 0 {

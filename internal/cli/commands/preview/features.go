@@ -22,7 +22,7 @@ import (
 
 // noteBodyLimits points out that HAProxy cannot limit every body.
 func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
-	const key = "proxy-body-size"
+	const key = keyBodySize
 	sizes := []string{string(p.options.Defaults.Annotations[key])}
 	for _, c := range configMaps {
 		sizes = append(sizes, strings.TrimSpace(c.Data[key]))
@@ -38,24 +38,6 @@ func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
 	if slices.ContainsFunc(sizes, isLimit) {
 		p.addGlobal(newFinding(Works, findingBodySize, key+" checks only the start of a body without Content-Length, so a larger chunked body can reach the application", ""))
 	}
-}
-
-const keyRequestBuffering = "proxy-request-buffering"
-
-// suggestBuffering adds one note for the fleet if an Ingress relies on the default of ingress-nginx, which is "on".
-func (p *preview) suggestBuffering(configMaps []*corev1.ConfigMap) {
-	setsKey := func(c *corev1.ConfigMap) bool { return c.Data[keyRequestBuffering] != "" }
-	isChosen := p.options.Defaults.Annotations[keyRequestBuffering] != "" || slices.ContainsFunc(configMaps, setsKey)
-	usesDefault := func(i *networkingv1.Ingress) bool {
-		return p.shows(i.Namespace) && !hasAnnotation(i, keyRequestBuffering)
-	}
-	if isChosen || !slices.ContainsFunc(p.ingresses, usesDefault) {
-		return
-	}
-
-	const message = "unlike ingress-nginx, the fleet does not wait for request bodies, so slow clients can occupy all workers of a server such as gunicorn"
-	const fix = "set " + keyRequestBuffering + `: "on" in spec.ingress.defaults.annotations`
-	p.noteWithValues(findingBuffering, message, fix)
 }
 
 // noteBalancer reports whether a load balancer may terminate TLS, and adds the findings about that and about HSTS.
@@ -106,6 +88,17 @@ func (p *preview) checkForwardedFor() {
 				Differs, findingForwardedFor, "configuration-snippet passes on the chain of addresses, like "+keyFullChain,
 				readChain,
 			))
+		}
+	}
+}
+
+// checkOpenTracing reports the annotation with which releases of ingress-nginx before 1.10 trace requests. The decision
+// ignores it, because later releases do not define it.
+func (p *preview) checkOpenTracing() {
+	const name = "enable-opentracing"
+	for _, i := range p.ingresses {
+		if isTrue(annotation(i, name)) {
+			p.resultOf(i).add(newFinding(Differs, string(model.ReasonAnnotationNotApplied), name+" has no effect", traceInApplications).about(name))
 		}
 	}
 }

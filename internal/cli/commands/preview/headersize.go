@@ -61,6 +61,6 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 
 	if largest > min(limit, defaultHeaderBytes) {
 		p.report.Values.Limits.MaxHeaderBytes = int32(max(largest, limit))
-		p.report.Omissions = append(p.report.Omissions, "Memory: every request uses buffers of spec.ingress.limits.maxHeaderBytes; raise the proxies' memory limit in proportion")
+		p.report.omit("Memory: every request uses buffers of spec.ingress.limits.maxHeaderBytes", "raise the proxies' memory limit in proportion")
 	}
 }

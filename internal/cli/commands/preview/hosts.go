@@ -169,8 +169,8 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		if nginxRedirects && !holdfastRedirects && !l.isChallenge() {
 			p.resultOf(l.owner).add(newFinding(Differs, findingNoRedirect,
 				fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
-				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"))
-			if p.shows(l.owner.Namespace) && !p.options.TLS.IncludeUnlistedHosts {
+				cmp.Or(p.adviseOnOwner(host), "list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect")))
+			if p.shows(l.owner.Namespace) && !p.options.TLS.IncludeUnlistedHosts && p.adviseOnOwner(host) == "" {
 				p.suggested["tls.includeUnlistedHosts"] = true
 			}
 		}
@@ -198,11 +198,11 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			isLoss := hasAnnotation(l.owner, "auth-tls-secret") || slices.ContainsFunc(p.ingresses, certifies)
 			result.add(newFinding(differsIf(isLoss), findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
-				"list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate"))
+				cmp.Or(p.adviseOnOwner(host), "list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate")))
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
 			result.add(newFinding(Differs, findingNoCertificate,
 				fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
-				"set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"))
+				cmp.Or(p.adviseOnOwner(host), "set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one")))
 		}
 	}
 }

@@ -6,7 +6,6 @@ package preview
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"path"
@@ -56,6 +55,10 @@ type Request struct {
 	Accepted []string
 	// Settings are the operator's. They are nil if they are unknown.
 	Settings *v1alpha1.IngressConfig
+	// Written are the settings without defaults, on which the printed values build. They may be nil.
+	Written *v1alpha1.IngressConfig
+	// HasTrafficFrom is true if the operator's chart values set networkPolicy.trafficFrom.
+	HasTrafficFrom bool
 	// ProxyService is from the operator's chart values.
 	ProxyService ProxyService
 	// Validate checks settings against the CRD before they are suggested. It may be nil.
@@ -93,6 +96,13 @@ type preview struct {
 	controllers []map[string]string
 	// configMaps have the settings of those installations.
 	configMaps []*corev1.ConfigMap
+	// knowsConfigMaps is true if ingress-nginx was found, and the input has each ConfigMap that it names for its settings.
+	knowsConfigMaps bool
+	// missing has the names for Request.Accepted of the parts of ingress-nginx that the input lacks.
+	missing sets.Set[string]
+	// hostUses has the namespaces of each host, and chosenOwners the entries that tenants.hostOwners lacks.
+	hostUses     map[string]*hostUse
+	chosenOwners map[string]string
 	// ignoredFields are the paths, rules and default backends to which ingress-nginx sends no request, with the cause.
 	ignoredFields map[ingressField]string
 	// tieLosers has, for a path that ingress-nginx serves, an Ingress of the same age whose equal path it ignores.
@@ -101,6 +111,8 @@ type preview struct {
 	balancerEndsTLS bool
 	// keyPairs has an entry for each Secret that may exist. It is nil if the Secret is unknown or Holdfast cannot use it.
 	keyPairs map[model.Object]*secrets.KeyPair
+	// objects is the input of decision.
+	objects  *routes.Input
 	decision *routes.Result
 	results  map[model.Object]*Ingress
 	// suggested has the values for SuggestedSettings that are not validated yet, by their path in spec.ingress.
@@ -110,6 +122,23 @@ type preview struct {
 
 // Run previews the Ingresses of the requested class. It returns an error if the settings are invalid or no Ingress matches.
 func Run(in *Input, request Request) (*MigrationReport, error) {
+	p, err := predict(in, request)
+	if err != nil {
+		return nil, err
+	}
+
+	if p.Settings == nil {
+		if err := p.tryValues(); err != nil {
+			return nil, err
+		}
+
+		p.excuseUnknownSettings(*p.objects)
+	}
+	return p.summarize()
+}
+
+// predict collects the findings and the values.
+func predict(in *Input, request Request) (*preview, error) {
 	options, err := request.Options()
 	if err != nil {
 		return nil, err
@@ -119,6 +148,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 		Request: request, in: in, options: options, ingresses: in.selectIngresses(&request, &options), results: map[model.Object]*Ingress{},
 		controllers: in.controllers(options.Classes()), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
 		ignoredFields: map[ingressField]string{}, tieLosers: map[ingressField]model.Object{},
+		missing: sets.New[string](), hostUses: map[string]*hostUse{},
 		report: &MigrationReport{
 			Class:             request.Class,
 			Controller:        []Finding{},
@@ -126,7 +156,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 			Incomplete:        len(in.Unread) > 0,
 			Summary:           map[Compatibility]int{Works: 0, Differs: 0, Refused: 0},
 			SuggestedSettings: &v1alpha1.IngressConfig{},
-			Values:            &v1alpha1.IngressConfig{},
+			Values:            cmp.Or(request.Written, &v1alpha1.IngressConfig{}).DeepCopy(),
 		},
 	}
 	if in.IsFromFiles {
@@ -137,18 +167,24 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 		p.resultOf(i) // creates the result, so that an Ingress without findings is reported too
 	}
 
-	p.configMaps = p.findConfigMaps()
+	p.findConfigMaps()
 	p.findIgnoredFields()
 
 	// 1. Decide as the controller does.
-	objects, err := p.withStandIns()
+	p.objects, err = p.withStandIns()
 	if err != nil {
 		return nil, err
 	}
 
-	decider := &routes.Decider{Options: options}
-	held := holdExcess(decider, objects)
-	p.decision = decider.Decide(objects)
+	p.findHostUses()
+	p.chosenOwners = p.chooseOwners()
+	if p.Settings == nil {
+		p.options.HostOwners = p.chosenOwners // the printed values have them
+	}
+
+	decider := &routes.Decider{Options: p.options}
+	held := holdExcess(decider, p.objects)
+	p.decision = decider.Decide(p.objects)
 	for _, problem := range slices.Concat(held, p.decision.Problems) {
 		p.addProblem(problem)
 	}
@@ -161,35 +197,19 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	p.checkDisabledSnippets()
 	p.checkCatchAll()
 	p.checkHeaderNames()
+	p.checkOpenTracing()
 	p.noteGuards()
+	p.compareOwners()
 	p.compareHosts()
 	p.compareController()
 
-	// 3. Summarize.
-	if p.Settings == nil {
-		p.excuseUnknownSettings(*objects)
-	}
-	return p.summarize()
+	// 3. Complete the values.
+	p.applySuggestions()
+	return p, nil
 }
 
-// summarize completes the report with the suggested settings, and the results of the Ingresses that it covers.
+// summarize completes the report with the results of the Ingresses that it covers.
 func (p *preview) summarize() (*MigrationReport, error) {
-	needsHost := func(from model.Origin) bool { return p.ignoredFields[ingressField{from.Object, from.Field}] == "" }
-	for option, entries := range p.decision.MissingEntries(p.Namespace, needsHost) {
-		p.suggested[option] = entries
-	}
-
-	for _, option := range slices.Sorted(maps.Keys(p.suggested)) {
-		if settings := overlay(p.report.SuggestedSettings, p.suggested[option], strings.Split(option, ".")...); p.isValid(settings) {
-			p.report.SuggestedSettings = settings
-		} else {
-			p.report.Omissions = append(p.report.Omissions,
-				"Differs: the input gives no valid value for spec.ingress."+option+"; set it yourself")
-		}
-	}
-
-	p.report.Values = overlay(p.report.SuggestedSettings, p.report.Values)
-
 	for _, result := range p.results {
 		if p.shows(result.Namespace) {
 			p.report.Ingresses = append(p.report.Ingresses, result)
@@ -210,18 +230,6 @@ func (p *preview) summarize() (*MigrationReport, error) {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 	return p.report, nil
-}
-
-// overlay returns a copy of base with a value at a path. It replaces lists, and merges groups.
-func overlay(base *v1alpha1.IngressConfig, value any, names ...string) *v1alpha1.IngressConfig {
-	for _, name := range slices.Backward(names) {
-		value = map[string]any{name: value}
-	}
-
-	out := base.DeepCopy()
-	raw, _ := json.Marshal(value) // all values are plain data of their field's type
-	_ = json.Unmarshal(raw, out)
-	return out
 }
 
 // selectIngresses returns the Ingresses that a fleet with the requested classes would serve, oldest first.
@@ -339,9 +347,6 @@ func (p *preview) addProblem(problem model.Problem) {
 	result.add(f)
 }
 
-// unnoticedByClients are the annotations whose absence changes only logs and traces.
-var unnoticedByClients = []string{"nginx.ingress.kubernetes.io/enable-access-log", "nginx.ingress.kubernetes.io/enable-opentelemetry"}
-
 // verdictOf says how a problem compares with ingress-nginx. The default is Differs. The order of the cases matters:
 // a problem that keeps a route from being served is Refused, so the cases after that one see only problems that close nothing.
 func (p *preview) verdictOf(problem model.Problem) Compatibility {
@@ -351,10 +356,7 @@ func (p *preview) verdictOf(problem model.Problem) Compatibility {
 	case problem.Reason == model.ReasonAnnotationNotApplied:
 		// ingress-nginx also ignores annotations with other prefixes, so they make no difference.
 		isForeign := problem.Annotation != "" && !strings.HasPrefix(problem.Annotation, "nginx.ingress.kubernetes.io/")
-		if isForeign || slices.Contains(unnoticedByClients, problem.Annotation) {
-			return Works
-		}
-		return Differs
+		return differsIf(!isForeign)
 	case problem.Effect > model.Differs:
 		return Refused
 	case problem.Reason == model.ReasonSecretNotFound && problem.Kind == "Ingress" && p.options.DefaultCertificate.Name != "":

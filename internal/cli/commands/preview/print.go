@@ -19,10 +19,21 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 		return printValues(out, r)
 	}
 
+	advice := newAdviceIndex()
+	for _, f := range r.Controller {
+		advice.count(f.Fix)
+	}
+
+	for _, i := range r.Ingresses {
+		for _, f := range i.Findings {
+			advice.count(f.Fix)
+		}
+	}
+
 	var text strings.Builder
 	for _, i := range r.Ingresses {
 		fmt.Fprintf(&text, "%-8s %s\n", i.Verdict, display.Printable(i.Namespace+"/"+i.Name))
-		printFindings(&text, "         ", i.scope(), i.Findings)
+		printFindings(&text, "         ", i.scope(), i.Findings, advice)
 		if len(i.Assumed) > 0 {
 			fmt.Fprintf(&text, "         not checked: %s\n", display.Printable(strings.Join(i.Assumed, ", ")))
 		}
@@ -30,10 +41,10 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 
 	if len(r.Controller) > 0 {
 		text.WriteString("\nFor the whole fleet:\n")
-		printFindings(&text, "  ", "", r.Controller)
+		printFindings(&text, "  ", "", r.Controller, advice)
 	}
 	if len(r.NotCarriedOver) > 0 {
-		fmt.Fprintf(&text, "\nOther keys of the ConfigMap are not carried over. Most only tune nginx: %s\n", display.Printable(strings.Join(r.NotCarriedOver, ", ")))
+		fmt.Fprintf(&text, "\nOther keys of the ConfigMap only tune nginx, and are not carried over: %s\n", display.Printable(strings.Join(r.NotCarriedOver, ", ")))
 	}
 	if len(r.NotChecked) > 0 {
 		text.WriteString("\nNot checked:\n")
@@ -74,12 +85,21 @@ func printValues(out io.Writer, r *MigrationReport) error {
 	}
 
 	lines := []string{"# Review these values, because some extend what tenants may do. Then repeat the preview with --values."}
-	for _, omission := range r.Omissions {
-		lines = append(lines, "# "+display.Printable(omission))
+	advice := newAdviceIndex()
+	for _, o := range r.Omissions {
+		advice.count(o.Fix)
+	}
+
+	for _, o := range r.Omissions {
+		if o.Fix != "" {
+			o.Text += "; " + advice.format(o.Fix)
+		}
+
+		lines = append(lines, "# "+display.Printable(o.Text))
 	}
 
 	if len(r.NotCarriedOver) > 0 {
-		lines = append(lines, "# Not carried over, mostly tuning: "+display.Printable(strings.Join(r.NotCarriedOver, ", ")))
+		lines = append(lines, "# Not carried over, only tuning: "+display.Printable(strings.Join(r.NotCarriedOver, ", ")))
 	}
 
 	for _, subject := range r.NotChecked {
@@ -90,7 +110,7 @@ func printValues(out io.Writer, r *MigrationReport) error {
 	return err
 }
 
-func printFindings(text *strings.Builder, indent, scope string, findings []Finding) {
+func printFindings(text *strings.Builder, indent, scope string, findings []Finding, advice *adviceIndex) {
 	for _, f := range findings {
 		line := f.Reason + ": " + f.Message
 		switch {
@@ -104,7 +124,31 @@ func printFindings(text *strings.Builder, indent, scope string, findings []Findi
 
 		fmt.Fprintf(text, "%s%s\n", indent, display.Printable(line))
 		if f.Fix != "" {
-			fmt.Fprintf(text, "%s  fix: %s\n", indent, display.Printable(f.Fix))
+			fmt.Fprintf(text, "%s  %s\n", indent, display.Printable(advice.format(f.Fix)))
 		}
 	}
+}
+
+// adviceIndex numbers the fixes that several findings share, so that each is printed once.
+type adviceIndex struct{ uses, numbers map[string]int }
+
+func newAdviceIndex() *adviceIndex {
+	return &adviceIndex{uses: map[string]int{}, numbers: map[string]int{}}
+}
+
+// count must be called for all fixes before the first is formatted.
+func (a *adviceIndex) count(fix string) { a.uses[fix]++ }
+
+// format returns a fix with its label, or a reference to it if it was formatted before.
+func (a *adviceIndex) format(fix string) string {
+	if a.uses[fix] == 1 {
+		return "fix: " + fix
+	}
+	if number := a.numbers[fix]; number > 0 {
+		return fmt.Sprintf("see fix %d", number)
+	}
+
+	number := len(a.numbers) + 1
+	a.numbers[fix] = number
+	return fmt.Sprintf("fix %d: %s", number, fix)
 }

@@ -41,15 +41,15 @@ type MigrationReport struct {
 	Controller []Finding `json:"controller"`
 	// NotChecked names the inputs that were not given or could not be read.
 	NotChecked []string `json:"notChecked"`
-	// Incomplete is true if an input exists but could not be read, or if a migration needs settings that were not given.
+	// Incomplete is true if an input could not be read, or if a migration lacks settings or a part of ingress-nginx.
 	Incomplete bool `json:"incomplete"`
 	// SuggestedSettings has the entries with which more Ingresses work.
 	SuggestedSettings *v1alpha1.IngressConfig `json:"suggestedSettings"`
-	// NotCarriedOver has the keys of the ConfigMap that are neither translated nor assessed. Most only tune nginx.
+	// NotCarriedOver has the keys of the ConfigMap that are not translated, and whose loss is no difference.
 	NotCarriedOver []string `json:"notCarriedOver,omitempty"`
 	// Omissions says what Values lacks and the operator must resolve, with lost protections first. Findings report the same.
-	Omissions []string `json:"-"`
-	// Values has the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
+	Omissions []Omission `json:"-"`
+	// Values has Request.Written, the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
 	Values *v1alpha1.IngressConfig `json:"-"`
 	// ProxyService is printed with Values. It is nil if the Service of ingress-nginx has nothing to carry over.
 	ProxyService *ProxyService `json:"-"`
@@ -57,6 +57,20 @@ type MigrationReport struct {
 	TrafficFrom []networkingv1.NetworkPolicyPeer `json:"-"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Compatibility]int `json:"summary"`
+}
+
+// Omission is a comment above the printed values. Fix may be empty.
+type Omission struct{ Text, Fix string }
+
+func (r *MigrationReport) omit(text, fix string) {
+	if o := (Omission{text, fix}); !slices.Contains(r.Omissions, o) {
+		r.Omissions = append(r.Omissions, o)
+	}
+}
+
+// omitProtection puts an omission before all others.
+func (r *MigrationReport) omitProtection(text, fix string) {
+	r.Omissions = slices.Insert(r.Omissions, 0, Omission{"PROTECTION LOST: " + text, fix})
 }
 
 // AllWork reports whether nothing that was checked differs or is refused.
@@ -111,26 +125,30 @@ func (f Finding) about(subject string) Finding {
 
 // The reasons of findings that are not problems of package routes.
 const (
-	findingClass         = "ClassMissing"
-	findingPathMatching  = "PathMatching"
-	findingAuthResponse  = "AuthResponseSize"
-	findingHeaderSize    = "HeaderSize"
-	findingBodySize      = "BodySize"
-	findingBuffering     = "RequestBuffering"
-	findingErrorPages    = "ErrorPages"
-	findingExternalName  = "ExternalName"
-	findingPassthrough   = "Passthrough"
-	findingDefaultHSTS   = "DefaultHSTS"
-	findingForwardedFor  = "ForwardedFor"
-	findingTopology      = "Topology"
-	findingHostWide      = "HostWideAnnotation"
-	findingNoCertificate = "NoCertificate"
-	findingNoRedirect    = "NoRedirect"
-	findingProtection    = "GlobalProtection"
-	findingAccept        = "NothingToAccept"
-	findingCatchAll      = "CatchAll"
-	findingSnippet       = "SnippetDisabled"
-	findingHeaderNames   = "HeaderNames"
-	findingLoadBalancer  = "LoadBalancer"
-	findingSetting       = "GlobalSetting"
+	findingClass           = "ClassMissing"
+	findingPathMatching    = "PathMatching"
+	findingAuthResponse    = "AuthResponseSize"
+	findingHeaderSize      = "HeaderSize"
+	findingBodySize        = "BodySize"
+	findingDefaultBodySize = "DefaultBodySize"
+	findingBuffering       = "RequestBuffering"
+	findingErrorPages      = "ErrorPages"
+	findingExternalName    = "ExternalName"
+	findingPassthrough     = "Passthrough"
+	findingDefaultHSTS     = "DefaultHSTS"
+	findingForwardedFor    = "ForwardedFor"
+	findingTopology        = "Topology"
+	findingHostWide        = "HostWideAnnotation"
+	findingHostOwner       = "HostOwner"
+	findingSharedHost      = "SharedHost"
+	findingCoexistence     = "Coexistence"
+	findingNoCertificate   = "NoCertificate"
+	findingNoRedirect      = "NoRedirect"
+	findingProtection      = "GlobalProtection"
+	findingAccept          = "NothingToAccept"
+	findingCatchAll        = "CatchAll"
+	findingSnippet         = "SnippetDisabled"
+	findingHeaderNames     = "HeaderNames"
+	findingLoadBalancer    = "LoadBalancer"
+	findingSetting         = "GlobalSetting"
 )

@@ -21,7 +21,7 @@ import (
 // chartNamespace is the namespace of the chart's fleet, unless the values name others.
 const chartNamespace = "edge"
 
-// ParseValues sets Settings and ProxyService from the values of the Helm chart, or from an HAProxyTemplateConfig.
+// ParseValues sets the operator's settings from the values of the Helm chart, or from an HAProxyTemplateConfig.
 func (r *Request) ParseValues(ctx context.Context, content []byte) error {
 	var file struct {
 		Namespaces []string `json:"namespaces"`
@@ -31,6 +31,9 @@ func (r *Request) ParseValues(ctx context.Context, content []byte) error {
 		Proxy struct {
 			Service *ProxyService `json:"service"`
 		} `json:"proxy"`
+		NetworkPolicy struct {
+			TrafficFrom []any `json:"trafficFrom"`
+		} `json:"networkPolicy"`
 		Spec map[string]any `json:"spec"`
 	}
 	data, err := yaml.YAMLToJSON(content)
@@ -39,13 +42,20 @@ func (r *Request) ParseValues(ctx context.Context, content []byte) error {
 	}
 
 	r.ProxyService = ptr.Deref(file.Proxy.Service, ProxyService{})
+	r.HasTrafficFrom = len(file.NetworkPolicy.TrafficFrom) > 0
 	if file.Spec == nil && file.Proxy.Service != nil {
 		r.Settings = &v1alpha1.IngressConfig{} // the fleet has the defaults
 		return nil
 	}
 
-	r.Settings, err = parseSettings(ctx, file.Spec, cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace))
-	return err
+	namespace := cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace)
+	r.Written, err = parseSettings(ctx, file.Spec, namespace)
+	if err != nil {
+		return err
+	}
+
+	r.Settings = r.Written.WithDefaults(namespace)
+	return nil
 }
 
 // parseSettings returns the settings in the spec of a template.
@@ -71,7 +81,7 @@ func parseSettings(ctx context.Context, spec map[string]any, namespace string) (
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(fields, &config); err != nil {
 		return nil, fmt.Errorf("spec.ingress: %s", display.Printable(err.Error()))
 	}
-	return config.WithDefaults(namespace), nil
+	return &config, nil
 }
 
 // ValidateSettings returns an error unless the CRD admits the settings.

@@ -54,11 +54,16 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 	}
 
 	switch key {
-	case "proxy-body-size", keyRequestBuffering, "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect",
+	case keyBodySize, keyRequestBuffering, "proxy-cookie-domain", "proxy-cookie-path",
+		"proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect",
 		"force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
 		"global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie", keyCustomErrors, keyDisableErrors:
 		annotate(strings.TrimPrefix(key, "global-"), value)
+	case "proxy-redirect-from", "proxy-redirect-to":
+		// Each is invalid without the other.
+		annotate("proxy-redirect-from", cmp.Or(data["proxy-redirect-from"], "off"))
+		annotate("proxy-redirect-to", cmp.Or(data["proxy-redirect-to"], "off"))
 	case "global-auth-url":
 		// The key becomes the default for the annotation auth-url, unless its URL is like http://auth.shop/ (see shortServiceURL).
 		annotate("auth-url", value)
@@ -67,7 +72,9 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 		annotate(key, strings.Trim(value+","+data["block-cidrs"], ","))
 	case "block-cidrs":
 		// These networks join the default deny list, which is locked so that no Ingress can override it.
-		setList(&c.Defaults.Locked, "denylist-source-range")
+		if !slices.Contains(c.Defaults.Locked, "denylist-source-range") {
+			c.Defaults.Locked = append(c.Defaults.Locked, "denylist-source-range")
+		}
 		return in.translate(data, "denylist-source-range", c)
 	case "service-upstream":
 		annotate(key, value)
@@ -115,8 +122,14 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 		c.Limits.KeepAliveSeconds = int32(number)
 	case "use-proxy-protocol":
 		c.Listeners.ProxyProtocol = isTrue(value)
-	case "disable-access-log":
+	case "disable-access-log", "disable-http-access-log":
 		c.AccessLog.Enabled = new(!isTrue(value))
+	case "ssl-reject-handshake":
+		c.TLS.FallbackCertificate = &v1alpha1.NamespacedReference{}
+		return isTrue(value)
+	case "disable-ipv6":
+		c.Listeners.Addresses = []v1alpha1.ListenAddress{"0.0.0.0"}
+		return isTrue(value)
 	case "use-forwarded-headers", "enable-real-ip", "proxy-real-ip-cidr":
 		setList(&c.Listeners.TrustedProxies, data["proxy-real-ip-cidr"])
 		return namesTrustedProxies(data)

@@ -23,7 +23,6 @@ func (p *preview) excuseUnknownSettings(objects routes.Input) {
 	p.notChecked("the fleet's settings; pass them with --values")
 
 	liftable := p.liftableRefusals(objects)
-	isMigration := !p.in.IsFromFiles || len(p.controllers)+len(p.configMaps) > 0
 	for name, result := range p.results {
 		findings := result.Findings
 		result.Findings = []Finding{}
@@ -43,7 +42,7 @@ func (p *preview) excuseUnknownSettings(objects routes.Input) {
 		}
 
 		result.Assumed = append(result.Assumed, "the fleet's settings")
-		if isMigration && p.shows(result.Namespace) {
+		if p.isMigration() && p.shows(result.Namespace) {
 			p.report.Incomplete = true // a new fleet has the defaults, so the operator must not take this for a pass
 		}
 	}
@@ -61,6 +60,7 @@ func (p *preview) liftableRefusals(objects routes.Input) sets.Set[refusal] {
 
 	unlimited := v1alpha1.IngressLimits{Namespaces: map[string]v1alpha1.NamespaceLimits{"*": {}}}
 	generous := &v1alpha1.IngressConfig{Limits: unlimited}
+	generous.Tenants.SharedHosts = p.report.SuggestedSettings.Tenants.SharedHosts
 	for option, entries := range p.decision.MissingEntries("", func(model.Origin) bool { return true }) {
 		generous = overlay(generous, entries, strings.Split(option, ".")...)
 	}
@@ -84,6 +84,7 @@ func (p *preview) refusalsWith(settings *v1alpha1.IngressConfig, objects routes.
 	request := p.Request
 	request.Settings = settings
 	options, _ := request.Options() // an invalid entry lifts no refusal
+	options.HostOwners = p.options.HostOwners
 
 	decider := &routes.Decider{Options: options}
 	objects.Ingresses = p.ingresses
