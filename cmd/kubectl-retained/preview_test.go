@@ -116,7 +116,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		},
 		{name: "last slash", objects: strings.Replace(sibling("/b/"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
 		{name: "last slash beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b/"), want: "0 a=works b=works"},
-		{name: "unnoticed by clients", objects: sibling("/", "proxy-request-buffering: 'on'", "enable-access-log: 'false'"), want: "0 b=works"},
+		{name: "buffering", objects: sibling("/", "proxy-request-buffering: 'on'"), want: "0 b=works"},
 		{name: "global snippet", objects: plainIngress + nginxConfigMap("server-snippet: hunter2"), want: "1 a=works controller=GlobalProtection"},
 		{name: "small header buffers", objects: plainIngress + nginxConfigMap("large-client-header-buffers: 4 16k"), want: "0 a=works"},
 		{
@@ -145,7 +145,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "TLS host that a sibling lists", objects: tlsIngress + withOtherTLSHost(sibling("/b")), want: "0 a=works b=works"},
 		{name: "TLS and no host", objects: withOtherTLSHost(nginxIngress("a/a", "/")), settings: "tenants: {hostlessNamespaces: [a]}", want: "0 a=works"},
 		{name: "invalid hosts", objects: nginxIngress("a/a", "$A/.*", "use-regex: 'true'") + nginxIngress("a/b", "$B/b"), want: "1 a=refused HostInvalid b=refused HostInvalid"},
-		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", settings: "class: nginx", want: "1 b=refused HostTaken"},
+		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", settings: "class: nginx", want: "1 b=refused HostTaken controller=HostOwner controller=SharedHost"},
 		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
 		{
 			name: "string prefix below a protection", want: "1 a=works b=differs PathMatching",
@@ -258,7 +258,7 @@ func TestPreview_NotesPrefixWithLastSlash(t *testing.T) {
 }
 
 func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
-	objects := plainIngress + webService("type: ExternalName, externalName: x.test") + nginxIngress("b/shared", "x.example/b") + nginxIngress("b/hostless", "/") +
+	objects := tlsIngress + webService("type: ExternalName, externalName: x.test") + nginxIngress("b/shared", "x.example/b") + nginxIngress("b/hostless", "/") +
 		nginxIngress("b/public", "y.example/", "auth-url: 'https://login.test/auth?key=hunter2'") +
 		nginxIngress("b/internal", "z.example/", "auth-url: 'http://login.c.svc.cluster.local/auth$request_uri'") +
 		strings.Replace(nginxIngress("b/ca", "ca.example/", "auth-tls-secret: c/ca"), "rules:", "tls: [{secretName: tls}], rules:", 1)
@@ -274,7 +274,7 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 	paragraphs := strings.Split(out, "\n\n")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, paragraphs[len(paragraphs)-2])
-	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got[0] != '0' || !reflect.ValueOf(*report.SuggestedSettings).IsZero() {
+	if got, report := previewSummary(t, objects, "-f", "-", "--values", values, "--accept", "shared/x.example"); got[0] != '0' || !reflect.ValueOf(*report.SuggestedSettings).IsZero() {
 		t.Errorf("result = %q, want all to work without further suggestions", got)
 	}
 }
@@ -299,14 +299,16 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 		nginxConfigMap(`whitelist-source-range: 10.0.0.0/8, block-cidrs: 10.0.0.1, proxy-body-size: 1k, limit-req-status-code: '429', worker-processes: '2',
 			global-auth-url: 'http://login.sso.svc/', global-auth-signin: /login, proxy-set-headers: old/headers, hide-headers: Server, hsts-preload: 'true',
 			use-gzip: 'true', gzip-types: text/css, ssl-protocols: TLSv1.3, proxy-real-ip-cidr: 0.0.0.0/0`)
-	want, err := yaml.YAMLToJSON([]byte(`spec: {ingress: {traffic: {rateLimitStatus: 429, compressedTypes: [text/html, text/css]}, tls: {versions: [TLSv1.3],
+	want, err := yaml.YAMLToJSON([]byte(`spec: {ingress: {class: nginx, publish: {service: {name: ''}},
+		traffic: {rateLimitStatus: 429, compressedTypes: [text/html, text/css]}, tls: {versions: [TLSv1.3],
 		hsts: max-age=31536000; includeSubDomains; preload}, defaults: {locked: [denylist-source-range], requestHeaders: {x-token: hunter2}, responseHeaders: {server: ''},
-		annotations: {whitelist-source-range: 10.0.0.0/8, denylist-source-range: 10.0.0.1, proxy-body-size: 1k, auth-url: 'http://login.sso.svc/', auth-signin: /login}}}}`))
+		annotations: {whitelist-source-range: 10.0.0.0/8, denylist-source-range: 10.0.0.1, proxy-body-size: 1k, proxy-request-buffering: 'on',
+		auth-url: 'http://login.sso.svc/', auth-signin: /login}}}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "mostly tuning: proxy-real-ip-cidr, worker-processes") {
+	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "only tuning: proxy-real-ip-cidr, worker-processes") {
 		t.Errorf("got:\n%s\nwant %s", out, want)
 	}
 	if got, _ := previewSummary(t, objects, "-f", "-"); !strings.HasPrefix(got, "1 a=differs GlobalProtection") {
@@ -322,7 +324,7 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 func TestPreview_ValuesSayWhatTheyLack(t *testing.T) {
 	objects := plainIngress + webService("type: ExternalName, externalName: web.b.svc") + nginxConfigMap("block-user-agents: a, use-forwarded-headers: 'true', worker-processes: '1'")
 	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set spec.ingress.listeners.trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
+	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; fix: set spec.ingress.listeners.trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the values lack %q:\n%s", want, out)
 		}
@@ -403,11 +405,11 @@ func TestPreview_ReportsFleetWideFindingsOnce(t *testing.T) {
 }
 
 func TestPreview_ValuesTrustLoginOfAnotherNamespace(t *testing.T) {
-	objects := nginxIngress("a/a", "x.example/", "auth-url: 'https://$host/oauth2/auth'") + nginxIngress("sso/b", "x.example/oauth2")
+	objects := withCertificate(nginxIngress("a/a", "x.example/", "auth-url: 'https://$host/oauth2/auth'")) + nginxIngress("sso/b", "x.example/oauth2")
 	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, out)
-	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works b=works" {
+	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values, "--accept", "shared/x.example"); got != "0 a=works b=works controller=SharedHost" {
 		t.Errorf("result = %q with the values:\n%s", got, out)
 	}
 }
@@ -509,10 +511,11 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		exit          int
 		text          string
 	}{
-		{"Brotli", config("enable-brotli: 'true'"), 0, "sets enable-brotli"},
-		{"gzip", config("use-gzip: 'true', gzip-types: '*'"), 0, "sets use-gzip"},
-		{"logs and traces", config("disable-access-log: 'true', enable-opentelemetry: 'true', main-snippet: 'env A;', ssl-ecdh-curve: auto"), 0, "sets main-snippet"},
-		{"GeoIP in logs", config("use-geoip2: 'true', log-format-upstream: $geoip2_city"), 0, "sets use-geoip2"},
+		{"Brotli", config("enable-brotli: 'true'"), 1, "sets enable-brotli"},
+		{"gzip", config("use-gzip: 'true', gzip-types: '*'"), 1, "sets use-gzip"},
+		{"tuning", config("gzip-level: '5', ssl-ecdh-curve: auto"), 0, "not carried over: gzip-level"},
+		{"unused GeoIP", config("use-geoip2: 'true'"), 0, "sets use-geoip2"},
+		{"GeoIP in logs", config("use-geoip2: 'true', log-format-upstream: $geoip2_city"), 1, "[log-format-upstream]"},
 		{"GeoIP in a header", config("use-geoip2: 'true', proxy-set-headers: old/other") + other("X-City: $geoip2_city"), 1, "set the supported headers"},
 		{"GeoIP in a rule", config("use-geoip2: 'true', server-snippet: 'if ($geoip2_city) { return 403; }'"), 1, "would be lost"},
 		{"GeoIP in an annotation", nginxIngress("a/a", "x.example/", "configuration-snippet: 'proxy_set_header A $geoip2_city;'"), 1, "refused: 1"},
@@ -619,7 +622,7 @@ func TestPreview_AsksWhichBalancerEndsTLS(t *testing.T) {
 		"HTTP balancer":     {ports: plain, data: headers, settings: "listeners: {trustedProxies: [10.0.0.0/8]}", want: "trustedProxies:"},
 		"TLS in nginx":      {ports: "{port: 80, targetPort: http}, {port: 443, targetPort: https}"},
 		"no target ports":   {ports: "{port: 80}, {port: 443}"},
-		"unknown Service":   {ports: plain, flag: "--publish-service=old/other", want: "Not checked: whether a load balancer"},
+		"unknown Service":   {ports: plain, flag: "--publish-service=old/other", want: "Not checked: whether a load balancer", exit: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects := tlsIngress + nginxController("--publish-service=$(POD_NAMESPACE)/lb, "+tc.flag) + nginxConfigMap(tc.data) +

@@ -112,8 +112,9 @@ func TestPreview_ComparesExposure(t *testing.T) {
 		"chart's default policy": {objects: publishing + nginxBalancer("lb", "", "externalTrafficPolicy: Local"), service: "type: LoadBalancer"},
 		"only one family":        {objects: publishing + nginxBalancer("lb", "", dualStack), service: "ipFamilies: [IPv6]", exit: 1, want: "sets ipFamilies"},
 		"port of a TCP service": {
-			objects: labeled("--tcp-services-configmap=old/ingress-nginx-controller") + nginxConfigMap("'22': 'a/git:22'") + nginxBalancer("lb", "", "ports: [{port: 22}]"),
-			exit:    1, want: "Differences for the whole fleet: 1 ",
+			objects: labeled("--tcp-services-configmap=old/tcp") + nginxBalancer("lb", "", "ports: [{port: 22}]") +
+				strings.Replace(nginxConfigMap("'22': 'a/git:22'"), "ingress-nginx-controller", "tcp", 1),
+			exit: 1, want: "Differences for the whole fleet: 1 ",
 		},
 		"nothing published": {objects: labeled("") + internal, exit: 1},
 		"other pods":        {objects: nginxController("") + internal, want: "its Service was not found"},
@@ -227,7 +228,7 @@ func TestPreview_ValuesCarrySettingsOfLoadBalancer(t *testing.T) {
 		"IBM":             {proxied + balancer("service.kubernetes.io/ibm-load-balancer-cloud-provider-enable-features: proxy-protocol", ""), "features", "features:"},
 		"Oracle":          {proxied + balancer("oci-network-load-balancer.oraclecloud.com/is-ppv2-enabled: 'true'", ""), "is-ppv2-enabled", "ppv2-enabled:"},
 		"no ConfigMap":    {balancer("loadbalancer.openstack.org/proxy-protocol: 'true'", ""), "proxy-protocol", "proxyProtocol: true"},
-		"PROXY is off":    {balancer("loadbalancer.openstack.org/proxy-protocol: 'false'", ""), "proxy-protocol", "ingress: {}"},
+		"PROXY is off":    {balancer("loadbalancer.openstack.org/proxy-protocol: 'false'", ""), "proxy-protocol", "class: nginx\n    publish:"},
 		"both families":   {balancer("", dualStack), "ipFamilies", "- IPv6\n    - IPv4\n    ipFamilyPolicy: RequireDualStack"},
 		"only the policy": {balancer("", "ipFamilyPolicy: PreferDualStack"), "ipFamilies", "ipFamilyPolicy: PreferDualStack"},
 		"only IPv6":       {balancer("", "ipFamilies: [IPv6]"), "ipFamilies", "- IPv6"},

@@ -170,6 +170,6 @@ func TestPreview_ReportsDroppedHeadersAndLogFormat(t *testing.T) {
 		{name: "cleared", objects: with("more_clear_input_headers A;", "ignore-invalid-headers: 'false'"), want: differs},
 		{name: "dropped today", objects: with("proxy_set_header A b;", ""), want: "0 a=works"},
 		{name: "no request header changes", objects: with("add_header A b; proxy_set_header Host $host;", underscores), want: "0 a=works"},
-		{name: "log format", objects: plainIngress + nginxConfigMap("log-format-upstream: hunter2"), want: "0 a=works controller=GlobalSetting", text: "accessLog.format"},
+		{name: "log format", objects: plainIngress + nginxConfigMap("log-format-upstream: hunter2"), want: "1 a=works controller=GlobalSetting", text: "accessLog.format"},
 	})
 }

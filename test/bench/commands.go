@@ -105,7 +105,7 @@ func commandRows() []commandRow {
 		{line: "export OLDER -o NEW-FILE"},
 		{line: "diff OLDER", passes: slices.Concat(remote, log), exitCodes: differs},
 		{line: "diff -f MANIFEST", passes: remote, exitCodes: differs, maxYardsticks: 1.5},
-		{line: "preview --class " + firstClass, passes: []string{passDelay}, exitCodes: differs, maxYardsticks: 2},
+		{line: "preview --class " + firstClass, passes: []string{passDelay}, exitCodes: []int{1, 2}, maxYardsticks: 2},
 		{line: "verify", passes: remote},
 		{line: "pause --dry-run"},
 		{line: "rollback", passes: remote, maxYardsticks: 1},

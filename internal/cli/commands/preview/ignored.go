@@ -136,6 +136,10 @@ func (p *preview) findRepeatedPaths(ordered []*networkingv1.Ingress) (hostsWithR
 
 // whyHarmless says why a problem that keeps requests from a Service changes nothing. It returns "" for all others.
 func (p *preview) whyHarmless(problem model.Problem) string {
+	if problem.Reason == model.ReasonPathUnsupported && p.isRuleWithoutHTTP(problem.Object, problem.Field) {
+		return "the rule gets no requests in ingress-nginx either"
+	}
+
 	cause := p.ignoredFields[ingressField{problem.Object, problem.Field}]
 	unserved := []model.Reason{
 		model.ReasonPathTaken, model.ReasonHostTaken, model.ReasonHostMissing, model.ReasonServiceNotFound, model.ReasonBackendUnsupported,
@@ -155,6 +159,21 @@ func (p *preview) whyHarmless(problem model.Problem) string {
 		return ""
 	}
 	return cause
+}
+
+// isRuleWithoutHTTP reports whether a field is a rule that has only a host, as in an Ingress that only holds a certificate.
+func (p *preview) isRuleWithoutHTTP(object model.Object, field string) bool {
+	at := slices.IndexFunc(p.ingresses, func(i *networkingv1.Ingress) bool { return parse.ObjectOf(i) == object })
+	if at < 0 {
+		return false
+	}
+
+	for n, rule := range p.ingresses[at].Spec.Rules {
+		if field == fmt.Sprintf("spec.rules[%d]", n) {
+			return rule.HTTP == nil
+		}
+	}
+	return false
 }
 
 const flagNoCatchAll = "--disable-catch-all"
