@@ -147,7 +147,7 @@ func TestPreview_AssignsHostToNamespaceWithCertificate(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			wantNoText(t, wantPreview(t, 1, tc.objects, tc.given, ""), "list the host in spec.tls")
+			wantNoText(t, wantPreview(t, 1, tc.objects, tc.given, ""), "list the host in spec.tls", "or to add it to spec.ingress.tenants.sharedHosts")
 
 			values := wantPreview(t, 1, tc.objects, tc.given, "-o values")
 			clitest.WantText(t, values, "x.example: shop", "sharedHosts:\n      - x.example")
@@ -258,6 +258,19 @@ func TestPreview_FailsForLostFlagsAndTraces(t *testing.T) {
 			wantPreview(t, 0, objects, values, "--accept "+name)
 		})
 	}
+}
+
+func TestPreview_FailsForOtherClassOfIngressNginx(t *testing.T) {
+	class := func(name, controller string) string {
+		return "---\n{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: " + name + "}, spec: {controller: " + controller + "}}\n" +
+			strings.Replace(nginxIngress("a/"+name, name+".example/"), "Name: nginx", "Name: "+name, 1)
+	}
+	objects := class("nginx", "k8s.io/ingress-nginx") + class("public", "k8s.io/ingress-nginx") + class("other", "a.example/other") + nginxController("--v=2")
+
+	values := wantPreview(t, 1, objects, "", "-o values")
+	clitest.WantText(t, wantPreview(t, 1, objects, values, ""), "[class/public]")
+	wantPreview(t, 0, objects, values, "--accept class/public")
+	wantPreview(t, 0, objects, strings.Replace(values, "    class: nginx\n", "    class: nginx\n    additionalClasses: [public]\n", 1), "")
 }
 
 func TestPreview_PrintsEachAdviceOnce(t *testing.T) {

@@ -87,13 +87,18 @@ func (in *Input) workloadsFor(classes []string) (out []*Workload) {
 				return true // the controller of the class is unknown, so it could be any installation
 			}
 			return cmp.Or(flags["--ingress-class"], "nginx") == class ||
-				cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
+				controllerClassOf(flags) == in.Classes[at].Spec.Controller
 		}
 		if flags != nil && slices.ContainsFunc(classes, serves) {
 			out = append(out, w)
 		}
 	}
 	return out
+}
+
+// controllerClassOf returns the spec.controller of the IngressClasses that an installation serves.
+func controllerClassOf(flags map[string]string) string {
+	return cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx")
 }
 
 // hasFlag reports whether an installation of ingress-nginx was found that runs with the flag.
@@ -142,6 +147,7 @@ func (p *preview) compareController() {
 	}
 
 	p.compareExposure()
+	p.reportOtherClasses()
 	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool {
 		return isTrue(flags["--watch-ingress-without-class"])
 	}))
@@ -278,6 +284,21 @@ func (p *preview) firstPort(namespace, name string) int32 {
 	}
 	p.notChecked("the port of the default backend, because its Service was not found; it is assumed to be 80")
 	return 80
+}
+
+// reportOtherClasses reports the IngressClasses that the same ingress-nginx serves, but the fleet would not.
+func (p *preview) reportOtherClasses() {
+	for _, class := range p.in.Classes {
+		isOwn := func(flags map[string]string) bool { return controllerClassOf(flags) == class.Spec.Controller }
+		isInUse := func(i *networkingv1.Ingress) bool { return parse.ClassOf(i).Name == class.Name && p.shows(i.Namespace) }
+		if slices.Contains(p.options.Classes(), class.Name) || !slices.ContainsFunc(p.controllers, isOwn) || !slices.ContainsFunc(p.in.Ingresses, isInUse) {
+			continue
+		}
+
+		message := "ingress-nginx also serves the Ingresses of the class " + class.Name + ", but the fleet would not"
+		const fix = "add the class to spec.ingress.additionalClasses, unless ingress-nginx keeps serving it"
+		p.addGlobalWithValues(newFinding(Differs, findingSetting, message, fix).about("class/" + class.Name))
+	}
 }
 
 // reportClassless reports the Ingresses without a class that Holdfast would not serve. servedBefore is true if

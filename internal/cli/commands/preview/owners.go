@@ -183,6 +183,12 @@ func (p *preview) compareOwners() {
 	}
 }
 
+// needsSharing reports whether several namespaces use a host that is not shared.
+func (p *preview) needsSharing(host string) bool {
+	use := p.hostUses[host]
+	return use != nil && len(use.users) > 1 && !p.options.IsShared(host)
+}
+
 // adviseOnOwner returns the fix for a host whose spec.tls has no effect because another namespace owns it, or "".
 func (p *preview) adviseOnOwner(host string) string {
 	use := p.hostUses[host]

@@ -333,6 +333,9 @@ func (p *preview) addProblem(problem model.Problem) {
 	if other, isTie := p.tieLosers[ingressField{problem.Object, problem.Field}]; isTie && problem.Reason == model.ReasonPathTaken {
 		f.Fix = fmt.Sprintf("remove the path from %s, because both have the same age, and ingress-nginx then serves this one", other)
 	}
+	if f.Verdict == Refused && problem.Reason == model.ReasonHostTaken && p.needsSharing(problem.Host) {
+		f.Fix = "ask the operator to share the host, with the values that -o values prints"
+	}
 	if cause := p.whyHarmless(problem); cause != "" {
 		f.Verdict = Works
 		f.Fix = "none is needed, because " + cause
