@@ -9,7 +9,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -193,20 +192,14 @@ func TestAccess_ConditionalRedirectOpensNoSibling(t *testing.T) {
 }
 
 func TestIngressLibrary_TemplateWithoutRequestTestsClosesConditions(t *testing.T) {
-	template := loadStreamedLibrary(t)
-	spec, err := ingress.Expand(&template.Spec)
-	if err != nil {
-		t.Fatal(err)
+	earlierCopy := func(template *v1alpha1.HAProxyTemplateConfig) {
+		template.Spec.Ingress = nil
+		delete(template.Spec.TemplateSnippets, rows.RequestTestsSnippet)
+		template.Spec.TemplateSnippets["scanPaths"] = v1alpha1.Template{Template: "acl scan_paths always_true"}
 	}
 
-	// This is what a copy from before the snippet looks like.
-	template.Spec = *spec
-	template.Spec.Ingress = nil
-	delete(template.Spec.TemplateSnippets, rows.RequestTestsSnippet)
-	template.Spec.TemplateSnippets["scanPaths"] = v1alpha1.Template{Template: "acl scan_paths always_true"}
-
 	objects := namedServiceYAML("web") + accessYAML("site", "a.example", "/", hideSemicolons(inLocation("if ($scheme = http) { return 301 https://$host; }")))
-	out := mustRenderOnce(t, template, readObjects(t, []byte(objects), template))
+	out := renderEdited(t, earlierCopy, objects)
 	if got := accessOf(access.New(out.Plan.Maps), "a.example", "/"); got.Level != access.None {
 		t.Errorf("access = %s, want None", got)
 	}

@@ -274,6 +274,12 @@ func hostileApplications(seed uint64) func(int) application {
 			})
 			a.annotations = map[string]string{"configuration-snippet": strings.Join(rules, ""), "server-snippet": "deny ::1; location /" + text(mixed, length) + " { deny all; }"}
 		}
+		if seed%20 == 13 {
+			conditions := list(oneOf(1, 4), func() string {
+				return "if ($host ~ ^" + text(lower, oneOf(1, 100)) + strings.Repeat(`\w`, oneOf(0, 40)) + ") { return 503 " + text(mixed, oneOf(1, 1024)) + "; }"
+			})
+			a.annotations = map[string]string{[]string{"configuration-snippet", "server-snippet"}[oneOf(0, 1)]: strings.Join(conditions, "")}
+		}
 		if seed%20 == 11 {
 			locations := list(oneOf(1, 4), func() string {
 				return "location ~ " + text(lower, 4) + " { return 200 " + text(mixed+"!%&()*+/:<=>?@[]^|", oneOf(1, 1024, 1024)) + "; }"
