@@ -17,6 +17,9 @@ type Defaults struct {
 	// RedirectsRoutes extends that redirect to the routes of the Gateway API that serve a host with both schemes.
 	RedirectsRoutes                 bool `json:",omitempty"`
 	RequestHeaders, ResponseHeaders DefaultHeaders
+	// LocksIdentity means that no header edit may change the headers that the authentication server has set.
+	// LocksBalancing means that affinity and hashing must not see the header edits.
+	LocksIdentity, LocksBalancing bool
 }
 
 // DefaultHeaders are changes to the request headers or the response headers of all routes. For example, the setting

@@ -111,6 +111,9 @@ func (d *Defaults) complete(pages ErrorPages) error {
 			d.locked |= d.set & (AllowList | BasicAuth | ExternalAuth)
 		}
 	}
+
+	d.Parsed.LocksIdentity = d.Locks(ExternalAuth)
+	d.Parsed.LocksBalancing = slices.Contains(d.Locked, "affinity") || slices.Contains(d.Locked, "upstream-hash-by")
 	return cmp.Or(d.parseHeaders("requestHeaders", d.RequestHeaders, &d.Parsed.RequestHeaders),
 		d.parseHeaders("responseHeaders", d.ResponseHeaders, &d.Parsed.ResponseHeaders))
 }

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // This file applies the rows of directiveTable. A directive that means the same as an annotation is turned into that
@@ -126,11 +129,34 @@ type directiveSources struct {
 	conflicts []error
 }
 
-// WithDirectives returns the annotations of an Ingress, including those that the directives of its snippets set. The
-// result must not be modified.
-func WithDirectives(all map[string]string) map[string]string {
-	declared, _ := withDirectives(all)
-	return declared
+// AnnotationOf returns the value of an annotation, which a directive of the Ingress's snippets may set.
+func AnnotationOf(i *networkingv1.Ingress, key string) string {
+	if !keysOfDirectives.Has(key) {
+		return i.Annotations[key]
+	}
+	declared, _ := withDirectives(i.Annotations)
+	return declared[key]
+}
+
+// keysOfDirectives has the annotations that directives can set.
+var keysOfDirectives = func() sets.Set[string] {
+	all := sets.New[string]()
+	for _, group := range annotationDirectives {
+		all.Insert(keys(ingressNginx, group.annotations)...)
+	}
+	return all
+}()
+
+// HasDirectivesForOwnPaths reports whether a server-snippet has a directive that nginx applies to the whole host, but
+// Holdfast only to the paths of its Ingress.
+func HasDirectivesForOwnPaths(serverSnippetText string) bool {
+	directives, _ := parseDirectives(serverSnippetText) // an error closes the Ingress, and is reported there
+	return slices.ContainsFunc(directives, func(d directive) bool {
+		name := d.words[0]
+		group := directivesByName[name]
+		editsHeaders := group != nil && group.apply != nil && (name == "expires" || strings.Contains(name, "_header"))
+		return editsHeaders || group != nil && group.setsAnnotationsIn(serverSnippet)
+	})
 }
 
 // withDirectives adds the annotations that directives set to a copy of all. As in nginx, the configuration-snippet wins over an

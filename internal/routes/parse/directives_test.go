@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -150,7 +151,9 @@ func TestDirectives_CloseUnlessTheyOnlyTune(t *testing.T) {
 		"internal;": true, "auth_delay 1s;": true, "root /;": true, "alias /;": true, "proxy_pass http://a;": true, "proxy_method GET;": true,
 		"proxy_pass_request_headers off;": true, "proxy_pass_request_body off;": true, "merge_slashes off;": true, "underscores_in_headers off;": true,
 		"error_page 404 /a;": true, "proxy_intercept_errors on;": true, "resolver 192.0.2.1;": true, "try_files $uri =404;": true, "gzip;": true,
-		"port_in_redirect 1;": true, "satisfy all; satisfy any;": true, "location /upload { client_max_body_size 0; }": true,
+		"expires modified 1h;": true, "expires @15h30m;": true, "expires $time;": true, "expires --1;": true, "expires 1h deny;": true,
+		"location /a { expires 1h; return 200; }": true,
+		"port_in_redirect 1;":                     true, "satisfy all; satisfy any;": true, "location /upload { client_max_body_size 0; }": true,
 	} {
 		if d := parsedWith(t, nil, "configuration-snippet="+snippet); d.Closed != closes || len(d.Problems) != 1 {
 			t.Errorf("%s: closed = %t with the problems %v, want %t and one problem", snippet, d.Closed, d.Problems, closes)
@@ -159,6 +162,49 @@ func TestDirectives_CloseUnlessTheyOnlyTune(t *testing.T) {
 
 	if !parsedWith(t, nil, "satisfy=all", "configuration-snippet=satisfy any;").Closed {
 		t.Error("a directive replaced the annotation of a protection")
+	}
+}
+
+func TestDirectives_ReportDroppedHeaderNames(t *testing.T) {
+	d := parsedWith(t, nil, "server-snippet=underscores_in_headers on;", "configuration-snippet=proxy_set_header X-A b;")
+	if got := fmt.Sprint(d.Problems); d.Closed || !strings.Contains(got, "api_key") {
+		t.Errorf("closed = %t with the problems %s, want an open route and a warning", d.Closed, got)
+	}
+}
+
+func TestBindHeaders(t *testing.T) {
+	const origin = "access-control-allow-origin"
+	const setsOrigin = `more_set_headers "Access-Control-Allow-Origin: *";`
+	for _, tc := range []struct {
+		name, locked, snippet string
+		want                  model.Headers
+		isReported            bool
+	}{
+		{name: "CORS is locked off", locked: "enable-cors=false", snippet: setsOrigin, want: model.Headers{Hide: []string{origin}}, isReported: true},
+		{
+			name: "CORS is locked on, but the origin is free", locked: "enable-cors=true", snippet: setsOrigin,
+			want: model.Headers{RemoveResponse: []string{origin}, AddResponse: []model.Header{{Name: origin, Value: "*"}}},
+		},
+		{name: "add_header", locked: "cors-allow-credentials=false", snippet: "add_header Access-Control-Allow-Credentials true;", isReported: true},
+		{
+			name: "the application's header stays hidden", locked: "cors-allow-origin=https://a.example", snippet: "more_clear_headers " + origin + ";",
+			want: model.Headers{Hide: []string{origin}},
+		},
+		{name: "client certificates", locked: "auth-tls-secret=sso/ca", snippet: "proxy_set_header ssl-client-verify SUCCESS;", isReported: true},
+		{
+			name: "an empty prefix", locked: "x-forwarded-prefix=", snippet: "proxy_set_header X-Forwarded-Prefix /a;",
+			want: model.Headers{RemoveRequest: []string{"x-forwarded-prefix"}}, isReported: true,
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			d := parsedWith(t, []string{tc.locked}, "configuration-snippet="+tc.snippet)
+			if diff := cmp.Diff(&tc.want, effectOf(d).Traffic.Headers, cmpopts.EquateEmpty()); diff != "" {
+				t.Errorf("headers (-want +got):\n%s", diff)
+			}
+			if d.Closed || (len(d.Problems) > 0) != tc.isReported {
+				t.Errorf("closed = %t with the problems %v, want an open route, and a problem: %t", d.Closed, d.Problems, tc.isReported)
+			}
+		})
 	}
 }
 

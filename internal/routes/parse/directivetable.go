@@ -65,6 +65,7 @@ var implementedDirectives = []directiveGroup{
 		}
 		return nil
 	}},
+	{names: "expires", maxArguments: 2, apply: (*block).addExpires},
 	{names: "add_header", maxArguments: 3, apply: (*block).addHeaderEdit},
 	{names: "proxy_set_header grpc_set_header", maxArguments: 2, apply: (*block).addHeaderEdit},
 	{names: "proxy_hide_header grpc_hide_header", maxArguments: 1, apply: (*block).addHeaderEdit},

@@ -45,6 +45,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
 	p.completeSnippets(source, options)
 	p.complete(&merged)
+	p.overruledHeaders = d.BindHeaders(p.traffic.Headers)
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]
 	p.completeCustomErrors(options.ErrorPages, customErrorsAreOwn)
 

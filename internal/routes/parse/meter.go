@@ -118,7 +118,8 @@ func (m *meter) addAnnotations(d *Declaration) {
 	const escapedBytes = 7
 	idBytes := len(d.Namespace) + len(d.RowName())
 	m.routeValueBytes = fixedBytes + len(d.Namespace) + 3*idBytes
-	for key, value := range d.Meta.Annotations {
+	declared, _ := withDirectives(d.Meta.Annotations)
+	for key, value := range declared {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
 			words := len(splitList(value))
 			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes

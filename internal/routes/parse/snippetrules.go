@@ -70,6 +70,8 @@ type block struct {
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
+	// expiry is nil without an expires directive.
+	expiry *model.Expiry
 	// aliases maps the variables that auth_request_set defines to their values.
 	aliases map[string]string
 	// ignored and unusable have the names of directives, including those in locations.

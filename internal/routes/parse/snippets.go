@@ -39,6 +39,13 @@ func (s *snippets) merged() *headerEdits {
 	return &e
 }
 
+// wantUnusualNames reports whether a directive asks nginx to pass on request headers such as api_key.
+func (s *snippets) wantUnusualNames() bool {
+	return slices.ContainsFunc(slices.Concat(s.server.ignored, s.configuration.ignored), func(name string) bool {
+		return name == "underscores_in_headers" || name == "ignore_invalid_headers"
+	})
+}
+
 // staticVariables returns the nginx variables that have the same value for all requests of an Ingress.
 func staticVariables(i *networkingv1.Ingress) map[string]string {
 	values := map[string]string{"namespace": i.Namespace, "ingress_name": i.Name}

@@ -464,6 +464,8 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		shown = r.describeTimeout(row.Value)
 	case "body-size":
 		shown = describeSize(row.Value)
+	case "expires":
+		shown, _, _ = strings.Cut(row.Value, "|")
 	case "cookie-domain":
 		shown = strings.TrimPrefix(row.Value, "; Domain=")
 	case "external":

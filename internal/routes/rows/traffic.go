@@ -68,6 +68,9 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	if t.Headers != nil {
 		s.addHeaders(t.Headers)
 	}
+	if t.Expiry != nil {
+		s.addExpiry(t.Expiry)
+	}
 	if t.ReplacedStatuses != "" {
 		s.enable("error-pages", t.ReplacedStatuses)
 	}
@@ -145,6 +148,15 @@ func (s *settings) addHeaders(h *model.Headers) {
 	s.flagIf(len(h.RemoveRequest) > 0 && !s.route.Site.IsTable(), "request-headers")
 	s.flagIf(h.PassAuthorization, "pass-authorization")
 	s.flagIf(hasVariables, "header-variables")
+}
+
+// addExpiry writes "CACHE-CONTROL|SECONDS|" or "CACHE-CONTROL||DATE".
+func (s *settings) addExpiry(e *model.Expiry) {
+	seconds := ""
+	if e.Date == "" {
+		seconds = strconv.FormatInt(e.Seconds, 10)
+	}
+	s.enable("expires", e.CacheControl+"|"+seconds+"|"+e.Date)
 }
 
 // listenerSetting precedes each of model.Traffic.HTTPSListeners in the name of a setting.

@@ -41,6 +41,8 @@ var (
 		"location / { deny all; }", `location ~* "\.php$|/" { return 302 /%[env(HOME)]; }`, "location ~ /(.*)/(.*)x { rewrite ^ /x redirect; }", `rewrite "a)|(b" / break;`,
 		"return 200;", "location / { return 200 " + injected + "; }", `return 200 "%[env(HOME)]|,auth,>\1 <no value>\n\nbackend ` + injected + `";`,
 		"location ~ acme-challenge { add_header Content-Type text/plain; return 200 " + strings.Repeat("a", 1024) + "; }", "server_tokens off; proxy_cache " + injected + ";",
+		"expires 1h;", "expires -99999999999y;", "expires max; gzip on;", "expires " + injected + ";", "client_max_body_size 1k; grpc_read_timeout 1y; proxy_request_buffering on;",
+		"proxy_read_timeout " + injected + ";", "satisfy any; allow 10.0.0.0/8; deny all;", "proxy_next_upstream " + injected + ";",
 		"location /" + padding + " { deny all; }", "location ~ ^/" + padding + " { return 200 a; }", "return 200 a" + padding + ";", "rewrite ^/(.*)$ /" + padding + "$1 break;",
 		"add_header X-A" + padding + " b;", "proxy_set_header X-A b" + padding + ";", "return 302 https://x.example/" + padding + ";",
 	}

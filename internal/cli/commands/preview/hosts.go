@@ -19,7 +19,7 @@ import (
 const acmePrefix = "/.well-known/acme-challenge/"
 
 func annotation(i *networkingv1.Ingress, name string) string {
-	return strings.TrimSpace(i.Annotations["nginx.ingress.kubernetes.io/"+name])
+	return strings.TrimSpace(parse.AnnotationOf(i, "nginx.ingress.kubernetes.io/"+name))
 }
 
 func isTrue(value string) bool {
@@ -125,9 +125,7 @@ func inheritsInHoldfast(i, source *networkingv1.Ingress, name string) bool {
 		return false
 	}
 	if name == "server-snippet" {
-		// Directives such as add_header do not apply to the whole host.
-		hasHeaderDirectives := strings.Contains(annotation(source, name), "_header")
-		return annotation(i, name) == "" && !hasHeaderDirectives
+		return annotation(i, name) == "" && !parse.HasDirectivesForOwnPaths(annotation(source, name))
 	}
 	return name == "auth-tls-secret"
 }
