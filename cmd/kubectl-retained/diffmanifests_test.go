@@ -216,6 +216,15 @@ func TestDiffManifests_ShowsValuesAsWritten(t *testing.T) {
 	}
 }
 
+func TestDiffManifests_ShowsDirectives(t *testing.T) {
+	for snippet, want := range map[string]string{
+		"expires 1h;":              "expires: (none) -> max-age=3600",
+		"client_max_body_size 8m;": "proxy-body-size: (none) -> 8m",
+	} {
+		expectLocalDiff(t, plainIngress, libraryTemplate(t)+nginxIngress("a/a", "x.example/", "configuration-snippet: '"+snippet+"'"), 1, want)
+	}
+}
+
 func TestDiffManifests_ReportsHeldEditOnce(t *testing.T) {
 	base := libraryTemplate(t) + webService("ports: [{port: 80}]")
 	for cause, edit := range map[string]string{

@@ -164,6 +164,8 @@ func TestPreview_Verdicts(t *testing.T) {
 			name: "location with an expression", objects: plainIngress + sibling("/b", "server-snippet: 'location ~ hunter2$ { deny all; }'"),
 			want: "1 a=differs PathMatching b=differs PathMatching",
 		},
+		{name: "directives", objects: plainIngress + sibling("/b", "configuration-snippet: 'expires 1h; gzip on; proxy_http_version 1.1;'"), want: "0 a=works b=works"},
+		{name: "expires for the host", objects: plainIngress + sibling("/b", "server-snippet: 'expires 1h;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "limits: {namespaces: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{

@@ -27,6 +27,7 @@ var annotationEdits = [][]string{
 	{"backend-protocol: HTTPS"},
 	{"server-snippet: 'location /x { return 404; }'", "configuration-snippet: 'deny 192.0.2.1; rewrite ^/y/(.*) /$1 break; rewrite ^/z / permanent;'"},
 	{"configuration-snippet: 'add_header A b; proxy_set_header C $host;'"},
+	{"configuration-snippet: 'expires max; client_max_body_size 8m; grpc_read_timeout 2h;'"},
 	{"server-snippet: 'location /x { return 200 text; }'"},
 	{"denylist-source-range: '192.0.2.1, 2001:db8::/32'"},
 	{"enable-cors: 'true'", "cors-allow-origin: 'https://*.example'", "proxy-body-size: 8m"},
