@@ -144,7 +144,7 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "typo after a reinstall", edit: ingress(shop, typo), old: recreated, want: KindClosed},
 		{name: "typo that removes a path", edit: ingress(shop+"a", typo), old: served, want: KindClosed},
 		{name: "typo in tuning", edit: ingress(shop, "proxy-body-size=big"), old: served, want: KindHeld},
-		{name: "typo in a directive", edit: ingress(shop, "configuration-snippet=client_max_body_size big;"), old: served, want: KindHeld, text: "client_max_body_size"},
+		{name: "typo in a directive", edit: ingress(shop, "configuration-snippet=client_max_body_size big;"), old: served, want: KindDiffers, text: "client_max_body_size"},
 		{name: "unsupported expires", edit: ingress(shop, "configuration-snippet=expires @15h;"), old: served, want: KindClosed, text: "expires"},
 		{name: "typo in new tuning", edit: ingress("web/new new.example.org/", "proxy-body-size=big"), want: KindDiffers},
 		{name: "taken host", edit: ingress("web/new taken.example.org/a"), want: KindTaken, text: "another namespace"},
