@@ -52,7 +52,7 @@ func TestPreview_JudgesPassthroughByFlag(t *testing.T) {
 
 func TestPreview_AcceptsOnlyNamedDifferences(t *testing.T) {
 	blocks := plainIngress + nginxConfigMap("block-user-agents: hunter2, block-referers: hunter2")
-	aliases := nginxIngress("a/a", "x.example/", "server-alias: a") + nginxIngress("a/b", "y.example/", "server-alias: b")
+	aliases := nginxIngress("a/a", "x.example/", "server-alias: '~a'") + nginxIngress("a/b", "y.example/", "server-alias: '~b'")
 	const lost = "1 a=works controller=GlobalProtection"
 	runPreviewCases(t, []previewCase{
 		{name: "nothing", objects: blocks, want: lost, text: "[block-user-agents]"},
@@ -63,7 +63,7 @@ func TestPreview_AcceptsOnlyNamedDifferences(t *testing.T) {
 		{name: "all Ingresses", objects: aliases, flags: "--accept server-alias", want: "0 a=works b=works"},
 		{name: "reason", objects: aliases, flags: "--accept AnnotationNotApplied", want: "0 a=works b=works"},
 		{
-			name: "beside a refusal", objects: nginxIngress("a/a", "x.example/", "server-alias: a", "enable-modsecurity: 'true'"),
+			name: "beside a refusal", objects: nginxIngress("a/a", "x.example/", "server-alias: '~a'", "enable-modsecurity: 'true'"),
 			flags: "--accept server-alias,AnnotationUnsupported", want: "1 a=refused AnnotationUnsupported controller=NothingToAccept",
 		},
 	})

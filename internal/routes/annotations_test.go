@@ -45,7 +45,7 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "affinity=cookie & session-cookie-domain=a; Secure", want: sticky},
 		{ingress: "service-upstream=true", want: differs},
 		{ingress: "proxy-buffer-size=128k", want: differs},
-		{ingress: "server-alias=y.example", want: differs},
+		{ingress: "server-alias=*.y.example", want: differs},
 		{ingress: "haproxy.org/cors-enable=true", want: differs},
 		{ingress: "zalando.org/skipper-filter=x", want: closed},
 		{ingress: "zalando.org/owner=x", want: open},

@@ -78,7 +78,7 @@ type Dependency struct {
 	Port           networkingv1.ServiceBackendPort
 	Hosts          []string
 	PasswordFormat string
-	// UnlistedHosts use the certificate too if it covers them, because of tls.includeUnlistedHosts.
+	// UnlistedHosts use the certificate too if it covers them, as aliases or because of tls.includeUnlistedHosts.
 	UnlistedHosts []string
 }
 
@@ -139,8 +139,9 @@ func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Depe
 		Port:   networkingv1.ServiceBackendPort{Number: 80},
 	})
 
+	unlisted := slices.Concat(decl.UnlistedHosts, decl.ServerAliases.Names)
 	for _, entry := range decl.TLS {
-		d := Dependency{User: decl.Object, Object: decl.Sibling("Secret", entry.Secret), UnlistedHosts: decl.UnlistedHosts}
+		d := Dependency{User: decl.Object, Object: decl.Sibling("Secret", entry.Secret), UnlistedHosts: unlisted}
 		for _, name := range entry.Names {
 			d.Hosts = append(d.Hosts, name.Host)
 		}

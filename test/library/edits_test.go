@@ -22,6 +22,7 @@ var annotationEdits = [][]string{
 	{"allowlist-source-range: invalid"},
 	{"auth-url: 'http://web/check'", "auth-signin: /login", "auth-response-headers: X-User"},
 	{"app-root: /app", "from-to-www-redirect: 'true'"},
+	{"server-alias: alias.example"},
 	{"backend-protocol: GRPC"},
 	{"backend-protocol: HTTP"},
 	{"backend-protocol: HTTPS"},

@@ -77,8 +77,8 @@ func TestView_ListsTuningWithoutDegrading(t *testing.T) {
 		"proxy-buffer-size: 128kb":                      degraded,
 		"proxy-read-timeout: 6O":                        degraded,
 		"limit-rate: '100'":                             degraded,
-		"server-alias: other.example":                   degraded,
-		"proxy-next-upstream: 'off';server-alias: x":    degraded,
+		"server-alias: '*.other.example'":               degraded,
+		"proxy-next-upstream: 'off';server-alias: '~x'": degraded,
 	}
 
 	objects := podsYAML("web", 80) + podsYAML("next", 80)

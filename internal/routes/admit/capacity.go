@@ -142,9 +142,10 @@ func (l *Ledger) AdmitRevision(before, after *parse.Declaration, room Room) erro
 	}
 
 	sizeBefore := l.Size
+	copiedBefore := l.copiedChallenges
 	l.Replace(before, after)
 	total := l.Sub(sizeBefore)
-	challenges := after.Cost.ChallengeSize().Sub(costBefore.ChallengeSize())
+	challenges := after.Cost.ChallengeSize().Sub(costBefore.ChallengeSize()).Add(l.copiedChallenges.Sub(copiedBefore))
 	err := l.checkRevision(after, growth{total: total, lasting: total.Sub(challenges)}, room)
 	if err != nil {
 		l.Replace(after, before)
@@ -226,7 +227,7 @@ func (l *Ledger) checkRevision(d *parse.Declaration, added growth, room Room) er
 	addsRoutes := added.lasting.Routes > 0 || added.total.Routes > 0 && !l.isRenewal(d)
 	switch {
 	case addsRoutes:
-		return l.checkNewRoutes(d.Object, d.Cost.Routes, room)
+		return l.checkNewRoutes(d.Object, d.Cost.Routes+l.copiedRoutes(d), room)
 	case l.fractionOf(added.lasting, room.StoredBytes) > 0: // for example, a longer annotation
 		return l.checkMark(d.Object, editMark, room)
 	case l.fractionOf(added.total, room.StoredBytes) <= 0: // nothing has grown
@@ -255,6 +256,7 @@ func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 		}
 
 		usedHosts.Insert(other.TLSNames()...)
+		usedHosts.Insert(other.ServerAliases.Names...)
 	}
 
 	for _, host := range d.Cost.Challenges {

@@ -102,9 +102,9 @@ func (h *Hosts) admitChallenges(members []*Member, problems model.Problems) {
 	}
 }
 
-// isUnowned reports whether a namespace could own a host, but none names it.
+// isUnowned reports whether a namespace could own a host, but none names it or has it as an alias.
 func (h *Hosts) isUnowned(host string) bool {
-	return host != model.AnyHost && h.ownerByRule(host).Namespace == ""
+	return host != model.AnyHost && h.ownerByRule(host).Namespace == "" && h.serverAliases[host].Member == nil
 }
 
 // admitOnUnownedHost admits the challenges for a host that no namespace names, or reports why not.

@@ -21,6 +21,8 @@
 // A rule that has only ACME challenges does not name its host, unless it had no paths before. challenges.go admits it once
 // the owners are known.
 //
+// An alias owns nothing. serveraliases.go gives it a name that these rules have left free, or to its namespace.
+//
 // # Hosts of the Gateway API
 //
 // Suppose that shop owns a.x.org, and staging has a route for *.x.org. That route must get no requests for a.x.org.

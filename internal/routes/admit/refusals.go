@@ -18,7 +18,7 @@ import (
 type claim struct {
 	parse.Rule
 	member *Member
-	// isRendered is false for a pending revision. isAlias is true for the name that redirects from or to "www.".
+	// isRendered is false for a pending revision. isAlias is true for a name of server-alias or from-to-www-redirect.
 	isRendered, isAlias bool
 	// isChallenge marks a result of challengesOf.
 	isChallenge bool
@@ -38,6 +38,10 @@ func claimsOf(members []*Member) []claim {
 		}
 		if !m.Served {
 			continue
+		}
+
+		for _, name := range m.ServerAliases.Names {
+			add(claim{Rule: parse.Rule{Site: model.HostSite(name)}, member: m, isRendered: true, isAlias: true})
 		}
 
 		for _, rule := range m.Rules {

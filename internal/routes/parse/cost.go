@@ -18,6 +18,8 @@ type Cost struct {
 	// Challenges has the host of each path for an ACME challenge. Lasting is Size without those paths.
 	Challenges []string
 	Lasting    Size
+	// Hosts has what each alias of a host adds for the routes of this Ingress. It is not part of Size.
+	Hosts map[string]HostCost
 }
 
 // ChallengeSize returns the part of Size that the ACME challenges take.
@@ -132,6 +134,7 @@ func CostOf(d *Declaration, options *Options) Cost {
 	cost.Lasting = cost.Size
 
 	lastingRules, challenges := separateChallenges(d.Rules)
+	cost.Hosts = hostCostsOf(d, lastingRules, options)
 	if len(challenges) == 0 {
 		return cost
 	}
@@ -143,6 +146,8 @@ func CostOf(d *Declaration, options *Options) Cost {
 	if cost.Routes-lastingSize.Routes <= maxChallengeRoutes*len(challenges) {
 		cost.Challenges = challengeHosts(challenges)
 		cost.Lasting = lastingSize
+	} else {
+		cost.Hosts = hostCostsOf(d, d.Rules, options)
 	}
 
 	return cost

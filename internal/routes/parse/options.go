@@ -204,6 +204,20 @@ func (o *Options) IsShared(host string) bool {
 	return len(o.sharedHosts) > 0 && (slices.Contains(o.sharedHosts, host) || slices.Contains(o.sharedHosts, model.WildcardOf(host)))
 }
 
+// AssignedOwner returns the namespace in the most specific entry of HostOwners that covers a host, or "".
+// A wildcard covers any depth.
+func (o *Options) AssignedOwner(host string) string {
+	if len(o.HostOwners) == 0 {
+		return "" // avoids building the wildcards
+	}
+	for _, name := range model.Covering(host) {
+		if namespace := o.HostOwners[name]; namespace != "" {
+			return namespace
+		}
+	}
+	return ""
+}
+
 // MayUsePasswords reports whether the Secret is in the namespace, or is shared for this purpose.
 func (o *Options) MayUsePasswords(namespace string, secret model.Object) bool {
 	return secret.Namespace == namespace || slices.Contains(o.Tenants.SharedAuthSecrets, secret.Namespace+"/"+secret.Name)

@@ -54,6 +54,10 @@ func outcomeBytes(d *Declaration, rules []Rule) int {
 		bytes += len(`{"GenerationDigest":"0123456789abcdef"}`)
 	}
 
+	for _, alias := range d.ServerAliases.Names {
+		bytes += refusalBytes + 2*len(alias) // its refusal can name the wildcard above it
+	}
+
 	for _, rule := range rules {
 		bytes += len(rule.Site.String()) + pathlessBytes(d, rule)
 		if strings.HasPrefix(rule.Claim(), "*") {

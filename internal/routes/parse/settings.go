@@ -27,6 +27,7 @@ type settings struct {
 	cors      cors
 	delivery  delivery
 	redirects redirects
+	aliases   string // the value of server-alias
 	rewrite   rewrite
 	snippets  snippets
 	standby   string // the Service in the default-backend annotation
@@ -48,6 +49,7 @@ var implementedAnnotations = slices.Concat(
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
+	into(serverAliasAnnotations, func(s *settings) *string { return &s.aliases }),
 	into(splitAnnotations, func(s *settings) *string { return &s.standby }),
 )
 

@@ -156,7 +156,7 @@ func shortChecks(checks string) string {
 
 func (p *protector) reserveUncounted(s *site, path *protectedPath) (fits bool) {
 	namespace := path.ProtectedBy.Namespace
-	p.siblings.uncountedBytes[namespace] += rowSize(s, path.ProtectedBy, path.Path) + len(path.Path.TableKey())
+	p.siblings.uncountedBytes[namespace] += s.withAliases(rowSize(s, path.ProtectedBy, path.Path) + len(path.Path.TableKey()))
 	return p.siblings.uncountedBytes[namespace] <= maxUncountedBytes
 }
 

@@ -85,7 +85,7 @@ func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
 		room = maxPendingBytes
 	}
 
-	bytes += rowSize(s, c.revision.Object, path)
+	bytes = s.withAliases(bytes + rowSize(s, c.revision.Object, path))
 	if c.pendingBudget.spent[a]+bytes > room {
 		c.recordOverflow(s, path)
 		return false

@@ -131,6 +131,9 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 			failures = append(failures, model.Errorf("host %s: %w", site, model.DependentError(err)))
 		} else {
 			targets[site.Host] = target
+			for _, alias := range f.Hosts.AliasesOf(site.Host) {
+				targets[alias] = target
+			}
 		}
 	}
 

@@ -83,6 +83,9 @@ func (r *resolver) chooseClientPolicies() map[*admit.Member]error {
 	for key, p := range r.clientCerts.policies {
 		if p.isEnforceable() {
 			r.out.ClientCAs[key.Site.Host] = p.ca
+			for _, alias := range r.Hosts.AliasesOf(key.Site.Host) {
+				r.out.ClientCAs[alias] = p.ca
+			}
 		}
 	}
 

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -212,6 +213,9 @@ func (f *filler) hold(refused map[render.ObjectKey]render.Refusal) {
 	}
 }
 
+// firstSeedWithAliases leaves the shapes of lower seeds as they are.
+const firstSeedWithAliases = 2000
+
 // hostileApplications returns applications with random text. The seed chooses one shape for all, because a
 // mixture would average the worst case away.
 func hostileApplications(seed uint64) func(int) application {
@@ -280,6 +284,11 @@ func hostileApplications(seed uint64) func(int) application {
 			})
 			a.annotations = map[string]string{"configuration-snippet": strings.Join(locations, "")}
 		}
+		if seed >= firstSeedWithAliases {
+			aliases := list(oneOf(1, 8), func() string { return strings.Join(names(oneOf(1, 4)), ".") })
+			a.annotations = maps.Collect(maps.All(a.annotations))
+			a.annotations["server-alias"] = strings.Join(aliases, ",")
+		}
 		a.paths = list(oneOf(1, 5), func() string { return "/" + text(alphabet, length) + suffix })
 		if oneOf(0, 0, 1) == 1 {
 			a.namespace = "a"
@@ -291,7 +300,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680}) {
+	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680, 2000, 2002, 2005, 2009, 2017}) {
 		f.Add(seed, false, false)
 		f.Add(seed, true, false)
 	}

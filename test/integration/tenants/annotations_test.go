@@ -130,7 +130,9 @@ var (
 		{nginxPrefix + "limit-allowlist", sourceLists},
 		{nginxPrefix + "limit-whitelist", sourceLists},
 		{"zalando.org/skipper-filter", []string{`basicAuth("/x")`}},
-		{nginxPrefix + "server-alias", []string{"shop.victim.example"}},
+		{nginxPrefix + "server-alias", []string{
+			"shop.victim.example", "two.apps.victim.example", "one.apps.victim.example,alias.example", contestedHost, "*.victim.example", "~^.*$",
+		}},
 		{"haproxy.org/backend-config-snippet", []string{"http-request deny"}},
 		{"haproxy.org/ssl-redirect", booleans},
 		{"haproxy-ingress.github.io/auth-tls-secret", []string{victimNamespace + "/tls"}},

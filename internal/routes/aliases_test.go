@@ -1,0 +1,103 @@
+package routes
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
+)
+
+// inputWithAliases is inputOf, with the annotation server-alias on each Ingress that is named "site".
+func inputWithAliases(t *testing.T, lines, aliases string) *Input {
+	in := inputOf(t, lines)
+	for _, i := range in.Ingresses {
+		if i.Name == "site" {
+			i.Annotations = annotationsOf("server-alias=" + aliases)
+		}
+	}
+	return in
+}
+
+func TestLedger_CountsCopiesOfAliases(t *testing.T) {
+	const shared = "tenants: {sharedHosts: [x.example], hostOwners: {x.example: a}}"
+	for _, tc := range []struct {
+		name, options, lines string
+		want                 map[string]int
+	}{
+		{name: "own paths", lines: "1 a/site x.example/ x.example/b", want: map[string]int{"a": 6}},
+		{name: "another Ingress of the host", lines: "1 a/site x.example/; 2 a/api x.example/api y.example/", want: map[string]int{"a": 7}},
+		{name: "a stranger's alias", lines: "1 a/web x.example/ x.example/b; 2 b/site x.example/", want: map[string]int{"a": 2, "b": 3}},
+		{name: "the owner of a shared host", options: shared, lines: "1 a/site x.example/; 2 b/web x.example/b", want: map[string]int{"a": 5, "b": 1}},
+		{name: "a guest's alias", options: shared, lines: "1 a/web x.example/; 2 b/site x.example/b", want: map[string]int{"a": 1, "b": 1}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			d := Decider{Options: optionsOf(t, tc.options)}
+			var all []*parse.Declaration
+			for _, i := range inputWithAliases(t, tc.lines, "a.example,b.example").Ingresses {
+				all = append(all, d.Parse(i))
+			}
+
+			for range 2 {
+				slices.Reverse(all)
+				ledger := admit.NewLedger(all, nil, fleetmode.Default)
+				got := map[string]int{}
+				for namespace, size := range ledger.Namespaces {
+					got[namespace] = size.Routes
+				}
+				if diff := cmp.Diff(tc.want, got); diff != "" {
+					t.Errorf("routes (-want +got):\n%s", diff)
+				}
+
+				for _, each := range all {
+					ledger.Replace(each, nil)
+				}
+				if ledger.Size != (parse.Size{}) {
+					t.Errorf("an empty ledger has the size %+v", ledger.Size)
+				}
+			}
+		})
+	}
+}
+
+func TestAdmit_NamespaceWithAliasesAtItsLimit(t *testing.T) {
+	for added, wantRefused := range map[string]bool{
+		"x.example/api":                       true,
+		"x.example" + urlpath.ACME + "/token": false,
+		"a.example" + urlpath.ACME + "/token": false,
+	} {
+		d := &Decider{Options: optionsOf(t, "limits: {namespaces: {'*': {routes: 3}}}")}
+		in := inputWithAliases(t, "1 a/site x.example/; 2 a/new "+added, "a.example,b.example")
+		changes := Changes{Changed: sets.New(model.Object{Kind: model.KindIngress, Namespace: "a", Name: "new"})}
+		if refused := d.Admit(in, changes, admit.DefaultStoredBytes); (len(refused) > 0) != wantRefused {
+			t.Errorf("%s: refused = %v, want %t", added, refused, wantRefused)
+		}
+	}
+}
+
+func TestDecide_BoundsAliasesOfHost(t *testing.T) {
+	in := inputWithAliases(t, "1 a/site x.example/; 2 a/api x.example/api", numbered(1000, "a%d.example", ","))
+	in.Ingresses[1].Annotations = annotationsOf("server-alias=last.example")
+
+	result := decide(t, in, optionsOf(t, ""))
+	if got := len(result.Fleet.Site("x.example").Aliases); got != parse.MaxServerAliases {
+		t.Errorf("the host has %d aliases, want %d", got, parse.MaxServerAliases)
+	}
+
+	reported := sets.New[string]()
+	for _, p := range result.Problems {
+		if strings.HasPrefix(p.Message, "server-alias has no effect") {
+			reported.Insert(p.Name)
+		}
+	}
+	if !reported.HasAll("site", "api") {
+		t.Errorf("problems = %v, want one for each Ingress", result.Problems)
+	}
+}
