@@ -73,7 +73,7 @@ func TestAdmit_NamespaceWithAliasesAtItsLimit(t *testing.T) {
 		"x.example" + urlpath.ACME + "/token": false,
 		"a.example" + urlpath.ACME + "/token": false,
 	} {
-		d := &Decider{Options: optionsOf(t, "limits: {namespaces: {'*': {routes: 3}}}")}
+		d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 3}}}")}
 		in := inputWithAliases(t, "1 a/site x.example/; 2 a/new "+added, "a.example,b.example")
 		changes := Changes{Changed: sets.New(model.Object{Kind: model.KindIngress, Namespace: "a", Name: "new"})}
 		if refused := d.Admit(in, changes, admit.DefaultStoredBytes); (len(refused) > 0) != wantRefused {
@@ -99,5 +99,53 @@ func TestDecide_BoundsAliasesOfHost(t *testing.T) {
 	}
 	if !reported.HasAll("site", "api") {
 		t.Errorf("problems = %v, want one for each Ingress", result.Problems)
+	}
+}
+
+func TestDecide_AliasRoutesRequestsLikeItsHost(t *testing.T) {
+	const alias = "other.test"
+	checked := 0
+	for seed := range *propertyCases {
+		in, options := randomFleet(t, seed)
+		in.Ingresses[0].Annotations["nginx.ingress.kubernetes.io/server-alias"] = alias
+		in.Held.Ingresses = in.Ingresses[5:]
+		in.Ingresses = in.Ingresses[:5]
+
+		result := (&Decider{Options: options}).Decide(in)
+		host := strings.Replace(result.objects.Hosts.ServerAlias(alias).Host, "*", "z", 1)
+		all := routeRequests(result)
+		for request, got := range all {
+			path, isOfAlias := strings.CutPrefix(request, alias)
+			if !isOfAlias || host == "" {
+				continue
+			}
+
+			checked++
+			want := all[host+path]
+			want.PathID = got.PathID // it is a digest of the host and the path
+			if got != want {
+				t.Errorf("seed %d: %s goes to %+v, but on %s to %+v", seed, request, got, host, want)
+			}
+		}
+	}
+
+	if checked < int(*propertyCases) {
+		t.Errorf("only %d requests were checked", checked)
+	}
+}
+
+func TestDecide_AliasGetsCertificateOfHostIfCovered(t *testing.T) {
+	in := inputWithAliases(t, "1 a/web x.example/ tls:tls:x.example; 2 a/site x.example/site", "covered.example,uncovered.example")
+	in.Secrets = append(in.Secrets, secretOf(t, "a/tls", 2100, "x.example", "covered.example"))
+
+	result := decide(t, in, optionsOf(t, ""))
+	if diff := cmp.Diff([]string{"covered.example", "x.example"}, result.Certificates[0].Hosts); diff != "" {
+		t.Errorf("hosts of the certificate (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]string{"covered.example", "uncovered.example", "x.example"}, result.Secure); diff != "" {
+		t.Errorf("hosts that are redirected to HTTPS (-want +got):\n%s", diff)
+	}
+	if len(result.Problems) != 1 || !strings.Contains(result.Problems[0].Message, "not valid for its alias uncovered.example") {
+		t.Errorf("problems = %v, want one for uncovered.example", result.Problems)
 	}
 }

@@ -30,7 +30,7 @@ var sampleAnnotations = []string{
 	"limit-rps=1", "auth-type=basic & auth-secret=users", "auth-type=basic & auth-secret=a/users", "auth-url=http://web/", "auth-url=http://web.a.svc/",
 	"auth-url=http://$host/api/v1", "auth-url=http://x.example/api", "auth-tls-secret=a/ca", "server-snippet=internal;",
 	"server-snippet=deny all;", "configuration-snippet=deny all;",
-	"app-root=/app", "from-to-www-redirect=true", "server-alias=b.x.example,y.example", "permanent-redirect=https://y.example", "ssl-redirect=true", "service-upstream=true", "affinity=cookie",
+	"app-root=/app", "from-to-www-redirect=true", "permanent-redirect=https://y.example", "ssl-redirect=true", "service-upstream=true", "affinity=cookie",
 	"upstream-hash-by=$host", "backend-protocol=HTTPS", "enable-cors=true", "proxy-read-timeout=600", "canary=true", "default-backend=web",
 }
 

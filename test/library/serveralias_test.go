@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 
@@ -116,9 +115,6 @@ func TestServerAlias_ShowsInViewsAndWeakenings(t *testing.T) {
 	}
 	if diff := cmp.Diff([]string{"admin Served /admin/ Restricted", "app Served /app/ Public"}, got); diff != "" {
 		t.Errorf("routes of the alias (-want +got):\n%s", diff)
-	}
-	if !slices.Contains(out.Routes.Secure, "alias.example") || len(out.Routes.Problems) > 0 {
-		t.Errorf("the hosts with TLS are %v, with the problems %v", out.Routes.Secure, out.Routes.Problems)
 	}
 
 	renderSteps := stepRenderer(t, "")

@@ -222,6 +222,10 @@ func TestCheck_NoOrderOfWorkingSiteWarns(t *testing.T) {
 		"wildcard, redirect and challenge": {site: []*networkingv1.Ingress{
 			ingress(main, "from-to-www-redirect=true"), ingress("web/all *.example.org/"), ingress("web/solver shop.example.org/.well-known/acme-challenge/token"),
 		}},
+		"alias and its challenge": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org tls:tls:shop.example.net", "server-alias=shop.example.net"),
+			ingress("web/solver shop.example.net/.well-known/acme-challenge/token"),
+		}},
 		"the fleet's defaults": {
 			settings: "tls: {defaultCertificate: {name: default}}, defaults: {annotations: {auth-url: 'http://login.sso.svc/'}}",
 			site:     []*networkingv1.Ingress{ingress(main+" tls::shop.example.org", "enable-global-auth=true")},

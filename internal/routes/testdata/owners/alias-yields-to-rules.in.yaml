@@ -101,7 +101,7 @@ kind: HTTPRoute
 metadata: {namespace: other, name: route}
 spec:
   parentRefs: [{namespace: edge, name: public}]
-  hostnames: ['*.org']
+  hostnames: ['*.y.org']
   rules: [{backendRefs: [{name: web, port: 80}]}]
 ---
 kind: Case
