@@ -179,7 +179,7 @@ func TestMonitoring_ClosedIngressesHaveProblems(t *testing.T) {
 	effort.SkipIfShort(t)
 	pod := newMeteredPod(t)
 	pod.startAgent()
-	protected := strings.NewReplacer("set-real-ip-from: x", "allowlist-source-range: 192.0.2.1", "server-alias: x", "server-snippet: 'location /a { deny all; }'")
+	protected := strings.NewReplacer("set-real-ip-from: x", "allowlist-source-range: 192.0.2.1", "alias: x", "server-snippet: 'location /a { deny all; }'")
 	for seed := range uint64(3) {
 		out := renderObjects(t, protected.Replace(randomCluster(rand.New(rand.NewPCG(seed, 0)))))
 		pod.readRoutes(out)

@@ -137,7 +137,7 @@ func randomCluster(random *rand.Rand) string {
 	var text strings.Builder
 	for n := range 120 {
 		namespace := usually("a", "b")
-		annotation := pick("proxy-read-timeout: '5'", "set-real-ip-from: x", "server-alias: x", "use-regex: 'true'", "rewrite-target: /$2", pick("affinity: cookie", "service-upstream: 'true'"),
+		annotation := pick("proxy-read-timeout: '5'", "set-real-ip-from: x", "alias: x", "use-regex: 'true'", "rewrite-target: /$2", pick("affinity: cookie", "service-upstream: 'true'"),
 			pick("canary: 'true'", "server-snippet: 'internal;'", "atuh-url: x", "auth-url: 'https://login.test/'", "auth-tls-secret: missing", "ssl-redirect: maybe"))
 		fmt.Fprintf(&text, `---
 {apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %[1]s, name: app%[2]d, creationTimestamp: "2026-01-1%[3]dT00:00:00Z",

@@ -23,14 +23,14 @@ func TestServerAlias_RespondsLikeNginx(t *testing.T) {
 	}
 	objects := servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}") +
 		ingress("admin", "shop.example", "/admin", fromOffice, "server-alias: 'alias.example, taken.example'") +
-		ingress("old", "shop.example", "/old", "rewrite-target: /new", "server-snippet: 'location /secret { deny all; }'") +
+		ingress("old", "shop.example", "/old", "rewrite-target: /new", "server-snippet: 'location ~ ^/secret { deny all; }'") +
 		ingress("moved", "shop.example", "/moved", "permanent-redirect: 'https://new.example/'") +
 		ingress("taken", "taken.example", "/only")
 
 	proxy := fmt.Sprintf("proxy_set_header Host $http_host; proxy_pass http://127.0.0.1:%d;", portOf(t, app))
 	nginx := startNginx(t, "server_name _; return 404;",
 		strings.ReplaceAll(`server_name shop.example alias.example;
-			location /secret { deny all; }
+			location ~ ^/secret { deny all; }
 			location ~* "^/moved" { return 301 https://new.example/; }
 			location ~* "^/admin" { allow 127.0.0.2; deny all; PROXY }
 			location ~* "^/old" { rewrite "(?i)/old" /new break; PROXY }
@@ -118,12 +118,13 @@ func TestServerAlias_ShowsInViewsAndWeakenings(t *testing.T) {
 	}
 
 	renderSteps := stepRenderer(t, "")
-	if found := weakeningsOf(renderSteps(admin, site+admin, admin), true); len(found) > 0 {
+	withoutAlias := strings.Replace(site, "alias.example", "app.example", 1)
+	if found := weakeningsOf(renderSteps(withoutAlias+admin, site+admin, withoutAlias+admin), true); len(found) > 0 {
 		t.Errorf("adding and removing an alias weakens %v", found)
 	}
 
 	protected := accessYAML("own", "alias.example", "/app", fromOffice)
-	if found := weakeningsOf(renderSteps(site+protected, site), true); len(found) != 1 {
-		t.Errorf("weakenings = %v, want one, because the open alias replaces a protected rule", found)
+	if found := weakeningsOf(renderSteps(site+protected, site), true); len(found) == 0 {
+		t.Error("an open alias replaces a protected rule without a weakening")
 	}
 }

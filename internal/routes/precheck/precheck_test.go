@@ -148,6 +148,8 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "taken host", edit: ingress("web/new taken.example.org/a"), want: KindTaken, text: "another namespace"},
 		{name: "shared host", settings: "tenants: {sharedHosts: [taken.example.org]}", edit: ingress("web/new taken.example.org/a")},
 		{name: "assigned host", settings: "tenants: {hostOwners: {new.example.org: rival}}", edit: ingress("web/new new.example.org/"), want: KindTaken},
+		{name: "free alias", edit: ingress(shop, "server-alias=shop.example.net"), old: served},
+		{name: "taken alias", edit: ingress(shop, "server-alias=taken.example.org"), old: served, want: KindDiffers, text: "another namespace"},
 		{name: "below a wildcard", edit: ingress("web/new a.wild.example.org/"), want: KindTaken},
 		{name: "above a host", edit: ingress("web/new *.deep.example.org/"), want: KindTaken},
 		{name: "no host", edit: ingress("web/new /"), want: KindClosed},
