@@ -149,3 +149,13 @@ func TestDecide_AliasGetsCertificateOfHostIfCovered(t *testing.T) {
 		t.Errorf("problems = %v, want one for uncovered.example", result.Problems)
 	}
 }
+
+func TestDecide_AliasAsksAuthenticationServerOfHost(t *testing.T) {
+	in := inputOf(t, "1 a/a x.example/ y.example/; 2 a/login x.example/auth")
+	in.Ingresses[0].Annotations = annotationsOf("auth-url=http://$host/auth & server-alias=alias.example")
+
+	const want = "[alias.example>a_web_80 x.example>a_web_80]"
+	if got := authTargets(t, decide(t, in, optionsOf(t, ""))); got != want {
+		t.Errorf("targets = %s, want %s", got, want)
+	}
+}
