@@ -150,6 +150,8 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "taken host", edit: ingress("web/new taken.example.org/a"), want: KindTaken, text: "another namespace"},
 		{name: "shared host", settings: "tenants: {sharedHosts: [taken.example.org]}", edit: ingress("web/new taken.example.org/a")},
 		{name: "assigned host", settings: "tenants: {hostOwners: {new.example.org: rival}}", edit: ingress("web/new new.example.org/"), want: KindTaken},
+		{name: "free alias", edit: ingress(shop, "server-alias=shop.example.net"), old: served},
+		{name: "taken alias", edit: ingress(shop, "server-alias=taken.example.org"), old: served, want: KindDiffers, text: "another namespace"},
 		{name: "below a wildcard", edit: ingress("web/new a.wild.example.org/"), want: KindTaken},
 		{name: "above a host", edit: ingress("web/new *.deep.example.org/"), want: KindTaken},
 		{name: "no host", edit: ingress("web/new /"), want: KindClosed},
@@ -229,6 +231,10 @@ func TestCheck_NoOrderOfWorkingSiteWarns(t *testing.T) {
 		}},
 		"wildcard, redirect and challenge": {site: []*networkingv1.Ingress{
 			ingress(main, "from-to-www-redirect=true"), ingress("web/all *.example.org/"), ingress("web/solver shop.example.org/.well-known/acme-challenge/token"),
+		}},
+		"alias and its challenge": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org tls:tls:shop.example.net", "server-alias=shop.example.net"),
+			ingress("web/solver shop.example.net/.well-known/acme-challenge/token"),
 		}},
 		"the fleet's defaults": {
 			settings: "tls: {defaultCertificate: {name: default}}, defaults: {annotations: {auth-url: 'http://login.sso.svc/'}}",
