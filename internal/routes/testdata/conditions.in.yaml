@@ -1,4 +1,4 @@
-# A test of the method, the scheme or the host has a row in a second scan, which repeats only the rows of its own path.
+# A directive that tests the method, the scheme or the host is a route before that of its path. limit_except comes first.
 kind: Service
 metadata: {namespace: shop, name: web}
 spec: {ports: [{port: 80}]}
