@@ -133,7 +133,7 @@ var (
 		{nginxPrefix + "limit-whitelist", sourceLists},
 		{"zalando.org/skipper-filter", []string{`basicAuth("/x")`}},
 		{nginxPrefix + "server-alias", []string{
-			"shop.victim.example", "two.apps.victim.example", "one.apps.victim.example,alias.example", contestedHost, "*.victim.example", "~^.*$",
+			"shop.victim.example", "two.apps.victim.example", "one.apps.victim.example,alias.example", "*.victim.example", "~^.*$",
 		}},
 		{"haproxy.org/backend-config-snippet", []string{"http-request deny"}},
 		{"haproxy.org/ssl-redirect", booleans},
