@@ -306,7 +306,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680, 2000, 2002, 2005, 2009, 2017}) {
+	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 33, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680, 2000, 2002, 2005, 2009, 2017}) {
 		f.Add(seed, false, false)
 		f.Add(seed, true, false)
 	}
