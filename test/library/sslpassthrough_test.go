@@ -179,7 +179,7 @@ func TestSSLPassthrough_NeedsItsRules(t *testing.T) {
 func TestView_DescribesSSLPassthrough(t *testing.T) {
 	objects := namedServiceYAML("web") + namedServiceYAML("api") + namedServiceYAML("sso") +
 		withTLSFor("db.example", ingressTo("web", "shop/db", "db.example/", sslPassthrough, fromOffice)) +
-		ingressTo("api", "shop/api", "db.example/v.+", "use-regex: 'true'") +
+		ingressTo("api", "shop/api", "db.example/.+x", "use-regex: 'true'") +
 		withTLSFor("login.x.org", ingressTo("sso", "shop/login", "login.x.org/", sslPassthrough, "auth-url: 'http://api/'"))
 	out := renderEdited(t, withSSLPassthrough(t, withSetting("tls.defaultCertificate: {name: tls}")), objects, edgeSecret(t, "tls", "*.x.org"))
 

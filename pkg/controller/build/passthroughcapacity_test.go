@@ -13,22 +13,29 @@ import (
 
 func TestCapacity_CountsPassthrough(t *testing.T) {
 	const limit = 128 << 10
-	for _, strict := range []bool{false, true} {
+	fill := func(listed string, strict bool) (*BuiltOutput, Usage) {
 		f := newFiller(t, limit)
-		config := &v1alpha1.IngressConfig{Tenants: v1alpha1.IngressTenants{PassthroughNamespaces: []string{"*"}}}
+		config := &v1alpha1.IngressConfig{Tenants: v1alpha1.IngressTenants{PassthroughNamespaces: []string{listed}}}
 		config.Limits.Namespaces = map[string]v1alpha1.NamespaceLimits{"*": {}}
 		spec := must(library.Expand(&v1alpha1.HAProxyTemplateConfigSpec{Ingress: config}, "edge"))
 		spec.Controller = f.template.Spec.Controller
 		f.template.Spec = *spec
 		f.setStrict(strict)
 
-		output, usage := f.fill(func(n int) application {
+		return f.fill(func(n int) application {
 			name := "x" + strings.ToLower(model.Digest(fmt.Sprint(n))+model.Digest(fmt.Sprint(-n-1)))
 			return application{
 				namespace: "a", name: name, hosts: []string{name + ".example"}, paths: []string{"/"}, services: []string{name},
 				annotations: map[string]string{"ssl-passthrough": "true"},
 			}
 		})
+	}
+
+	for _, strict := range []bool{false, true} {
+		output, usage := fill("a", strict)
+		if decrypting, _ := fill("b", strict); len(decrypting.Routes.Served) <= len(output.Routes.Served) {
+			t.Errorf("strict = %t: %d hosts fit with passthrough, and only %d without it", strict, len(output.Routes.Served), len(decrypting.Routes.Served))
+		}
 
 		counted := output.Routes.Usage
 		o := output.Prepared.Output
