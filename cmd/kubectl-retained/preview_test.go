@@ -124,7 +124,7 @@ func TestPreview_Verdicts(t *testing.T) {
 			settings: "tenants: {externalNames: {namespaces: [a], allowedNetworks: [10.96.0.0/12]}}", want: "1 a=refused ExternalName",
 		},
 		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
-		{name: "noticeable key", objects: sibling("/", "server-alias: y.example"), want: "1 b=differs AnnotationNotApplied"},
+		{name: "noticeable key", objects: sibling("/", "server-alias: '*.y.example'"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "snippet", objects: sibling("/", "configuration-snippet: 'hunter2 hunter2;'"), want: "1 b=refused AnnotationInvalid"},
 		{name: "no paths", objects: strings.Replace(plainIngress, "rules: [", "rules: [{host: y.example, http: {}}, ", 1), want: "1 a=refused PathUnsupported"},
 		{name: "wrong port", objects: plainIngress + webService("ports: [{port: 81}]"), want: "1 a=refused ServiceNotFound"},
@@ -177,6 +177,8 @@ func TestPreview_Verdicts(t *testing.T) {
 			name: "location with an expression", objects: plainIngress + sibling("/b", "server-snippet: 'location ~ hunter2$ { deny all; }'"),
 			want: "1 a=differs PathMatching b=differs PathMatching",
 		},
+		{name: "directives", objects: plainIngress + sibling("/b", "configuration-snippet: 'expires 1h; gzip on; proxy_http_version 1.1;'"), want: "0 a=works b=works"},
+		{name: "expires for the host", objects: plainIngress + sibling("/b", "server-snippet: 'expires 1h;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "limits: {namespaces: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{
