@@ -191,8 +191,9 @@ func TestView_DescribesSSLPassthrough(t *testing.T) {
 		}
 	}
 
+	// The open expression takes some plain requests from the path /, but no connection.
 	want := map[string][]string{
-		"db":    {"Served", "http: Forward web:80 Restricted", "https: Passthrough web:80 Restricted"},
+		"db":    {"Served", "http: Forward web:80 Public", "https: Passthrough web:80 Restricted"},
 		"api":   {"Served", "http: Forward api:80 Public"},
 		"login": {"Degraded", ": Forward sso:80 Authenticated"},
 	}
