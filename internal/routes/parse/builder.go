@@ -18,7 +18,7 @@ import (
 
 // portable matches the implemented annotations that work on every kind of route. The others select or rewrite routes,
 // apply to a whole host, or have a counterpart in the Gateway API.
-var portable = regexp.MustCompile(`/(\w+-source-range|auth-.*|enable-global-auth|satisfy|limit-.*|(proxy|client-max)-body-size|proxy-(read|send)-timeout|backend-protocol|force-ssl-redirect)$`)
+var portable = regexp.MustCompile(`/(\w+-source-range|auth-.*|enable-global-auth|satisfy|limit-.*|(proxy|client-max)-body-size|proxy-(read|send)-timeout|proxy-redirect-.*|proxy-cookie-.*|enable-access-log|backend-protocol|force-ssl-redirect)$`)
 
 // forConnections matches those of them that work on a TLSRoute, or that turn off a default which would close it.
 var forConnections = regexp.MustCompile(`/(\w+-source-range|enable-global-auth|satisfy|limit-.*)$`)

@@ -77,7 +77,7 @@ func kindOf(name string) Kinds {
 var (
 	// trafficDefault matches the traffic annotations that can have a default. Those that create or select routes cannot.
 	trafficDefault = regexp.MustCompile(`^((proxy|cors|session-cookie|upstream)-.*|enable-cors|affinity|backend-protocol|service-upstream|x-forwarded-prefix|` +
-		`connection-proxy-header|custom-http-errors|disable-proxy-intercept-errors|(force-)?ssl-redirect)$`)
+		`enable-access-log|connection-proxy-header|custom-http-errors|disable-proxy-intercept-errors|(force-)?ssl-redirect)$`)
 	// exemptPath matches an entry of exemptPaths: an optional host, followed by a path.
 	exemptPath = regexp.MustCompile(`^[a-z0-9*.-]*/([\w~.-]+/?)*$`)
 )
@@ -137,11 +137,12 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	source.Annotations = all
 	a := parseAnnotations(all, source)
 	a.complete(source)
+	a.completeResponseRewrites(&Options{})
 	a.completeCustomErrors(pages, false)
 	p := a.protections(source)
 	auth := ptr.Deref(p.Auth, Auth{})
 	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), cmp.Or(a.delivery.invalid...),
-		a.customErrors.err, auth.Err); {
+		cmp.Or(a.responses.notApplied...), a.customErrors.err, auth.Err); {
 	case err != nil:
 		return err
 	case d.set.Has(BasicAuth) && auth.Passwords.Name == "":
@@ -187,6 +188,11 @@ func (d *Defaults) parseHeaders(field string, given map[string]string, out *mode
 
 // Locks reports whether one of the protections is locked.
 func (d *Defaults) Locks(kinds Kinds) bool { return d.locked.Has(kinds) }
+
+// locksAny reports whether one of the annotations, which have no prefix, is locked.
+func (d *Defaults) locksAny(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(d.Locked, name) })
+}
 
 // AuthService returns the Service in the default auth-url, or the zero value.
 func (d *Defaults) AuthService() model.Object {

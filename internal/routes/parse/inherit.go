@@ -43,6 +43,9 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
 	p.completeSnippets(source, options)
 	p.complete(&merged)
+	p.completeResponseRewrites(options)
+	p.completeAccessLog(options)
+	p.out.Unlogged = p.traffic.Unlogged
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]
 	p.completeCustomErrors(options.ErrorPages, customErrorsAreOwn)
 
@@ -96,6 +99,8 @@ func hasOrdinaryPath(rule networkingv1.IngressRule) bool {
 var outrankedBy = map[string]string{
 	"session-cookie-expires": "session-cookie-max-age",
 	"upstream-hash-by":       "affinity",
+	redirectFrom:             redirectTo,
+	redirectTo:               redirectFrom,
 	"custom-http-errors":     "disable-proxy-intercept-errors",
 }
 

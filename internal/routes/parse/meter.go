@@ -55,6 +55,7 @@ type meter struct {
 func sizeOf(d *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
 	m := meter{Size: Size{StoredBytes: len(d.Name)}, filters: sets.New[string](), defaults: &options.Defaults}
 	m.addAnnotations(d)
+	m.addResponses(d)
 	m.addDefaults(d, &options.Defaults)
 	sites := sets.New[model.SiteName]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()

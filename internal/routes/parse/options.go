@@ -39,6 +39,8 @@ type Options struct {
 	IsLibrary bool
 	// LacksProtectedPaths is true if the template has no map of protected paths, like a copy of the library of release 0.2.0.
 	LacksProtectedPaths bool
+	// LacksResponseRules is true if the template can neither rewrite redirects and cookies nor keep a route out of the log.
+	LacksResponseRules bool
 
 	sharedHosts     []string
 	sharedClientCAs []string

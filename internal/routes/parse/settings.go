@@ -27,6 +27,7 @@ type settings struct {
 	cors      cors
 	delivery  delivery
 	redirects redirects
+	responses responses
 	rewrite   rewrite
 	snippets  snippets
 	standby   string // the Service in the default-backend annotation
@@ -44,6 +45,7 @@ var implementedAnnotations = slices.Concat(
 	into(bodySizeAnnotations, func(s *settings) *bodySize { return &s.bodySize }),
 	into(corsAnnotations, func(s *settings) *cors { return &s.cors }),
 	into(deliveryAnnotations, func(s *settings) *delivery { return &s.delivery }),
+	into(responsesAnnotations, func(s *settings) *responses { return &s.responses }),
 	into(customErrorsAnnotations, func(s *settings) *customErrors { return &s.customErrors }),
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),

@@ -164,6 +164,7 @@ func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
 	c.Targets = nil
 	c.Traffic.Rewrite = nil
 	c.Traffic.ForwardedPrefix = ""
+	c.Traffic.Unlogged = c.Traffic.Unlogged || rule.isUnlogged
 	if rule.Refuses {
 		c.Action = model.Action{Kind: model.Close, Status: rule.refusalStatus}
 	} else {

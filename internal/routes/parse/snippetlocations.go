@@ -35,6 +35,7 @@ func (b *block) addLocation(args []string, directives []directive) error {
 	for _, rule := range append(inner.rewrites, fallback) {
 		rule.Snippet = head.Snippet
 		rule.precedence = head.precedence
+		rule.isUnlogged = inner.isUnlogged
 		b.locations = append(b.locations, rule)
 	}
 	return nil

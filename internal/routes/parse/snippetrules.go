@@ -28,6 +28,8 @@ type snippetRule struct {
 	destination
 	// precedence orders locations, the highest first.
 	precedence int
+	// isUnlogged is true for a location with "access_log off".
+	isUnlogged bool
 }
 
 // everyPath is the match of a return outside any location. It is compared by its pointer.
@@ -70,6 +72,9 @@ type block struct {
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
+	responses             responseDirectives
+	// isUnlogged is true after "access_log off".
+	isUnlogged bool
 	// aliases maps the variables that auth_request_set defines to their values.
 	aliases map[string]string
 	// ignored and unusable have the names of directives, including those in locations.

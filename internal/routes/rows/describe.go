@@ -89,6 +89,7 @@ var userNames = map[string]string{
 	"stream-body":       "proxy-request-buffering",
 	"buffer-body":       "proxy-request-buffering",
 	"body-size":         "proxy-body-size",
+	unloggedFlag:        "enable-access-log",
 	"timeout":           "proxy-read-timeout or proxy-send-timeout",
 	"vhost":             "upstream-vhost",
 	"forwarded-prefix":  "x-forwarded-prefix",
@@ -115,6 +116,7 @@ var shownSettings = []string{
 // impliedFlags follow from the target, or from other flags and settings.
 var impliedFlags = []string{
 	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag,
+	responsesSetting,
 }
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
@@ -472,6 +474,10 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		shown = strings.Trim(row.Value, ",")
 	case "cors":
 		if r.addCORS(row.Value) {
+			return
+		}
+	case responsesSetting:
+		if r.addResponses(row.Value) {
 			return
 		}
 	case "limits":

@@ -12,7 +12,7 @@ import (
 // flagValues has the annotation's value that sets a flag. Other flags are shown as "on".
 var flagValues = map[string]string{
 	"auth-any": "any", "auth-cookies": "true", "https-only": "true", "allow-http": "false", "add-www": "true", "remove-www": "true",
-	"stream-body": "off", "cors": "true", "affinity": "cookie",
+	"stream-body": "off", "cors": "true", "affinity": "cookie", unloggedFlag: "false",
 }
 
 // describeSize turns a number of bytes into the form of proxy-body-size, such as 50m.

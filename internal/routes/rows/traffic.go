@@ -41,6 +41,7 @@ func (s *settings) addTraffic(t *model.Traffic) {
 
 	s.flagIf(t.BufferBody, "buffer-body")
 	s.flagIf(t.CloseConnection, "close-connection")
+	s.flagIf(t.Unlogged, unloggedFlag)
 	if t.MaxBodyBytes > 0 {
 		s.enable("body-size", strconv.FormatInt(t.MaxBodyBytes, 10))
 	}
@@ -67,6 +68,9 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	}
 	if t.Headers != nil {
 		s.addHeaders(t.Headers)
+	}
+	if t.Responses != nil {
+		s.addResponses(t.Responses)
 	}
 	if t.ReplacedStatuses != "" {
 		s.enable("error-pages", t.ReplacedStatuses)

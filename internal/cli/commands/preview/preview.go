@@ -340,7 +340,7 @@ func (p *preview) addProblem(problem model.Problem) {
 }
 
 // unnoticedByClients are the annotations whose absence changes only logs and traces.
-var unnoticedByClients = []string{"nginx.ingress.kubernetes.io/enable-access-log", "nginx.ingress.kubernetes.io/enable-opentelemetry"}
+var unnoticedByClients = []string{"nginx.ingress.kubernetes.io/enable-opentelemetry"}
 
 // verdictOf says how a problem compares with ingress-nginx. The default is Differs. The order of the cases matters:
 // a problem that keeps a route from being served is Refused, so the cases after that one see only problems that close nothing.
