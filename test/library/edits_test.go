@@ -32,6 +32,7 @@ var annotationEdits = [][]string{
 	{"enable-cors: 'true'", "cors-allow-origin: 'https://*.example'", "proxy-body-size: 8m"},
 	{"connection-proxy-header: close", "proxy-request-buffering: 'on'"},
 	{"force-ssl-redirect: 'true'"},
+	{"enable-access-log: 'false'", "proxy-cookie-path: / /app/", "proxy-redirect-from: 'http://'", "proxy-redirect-to: 'https://'"},
 	{"permanent-redirect: 'https://new.example$request_uri'"},
 	{"limit-rps: '5'", "limit-connections: '2'", "limit-allowlist: 192.0.2.0/24"},
 	{"upstream-hash-by: $cookie_id", "backend-protocol: HTTPS"},
@@ -73,6 +74,7 @@ func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
 		{"proxy-read-timeout", "'5'", "'6'", false},
 		{"allowlist-source-range", "192.0.2.1", "192.0.2.2", false},
 		{"upstream-vhost", "a.example", "shop_web_80", false}, // the name of a backend
+		{"proxy-cookie-path", "/ /a/", "/ /b/", false},
 		{"rewrite-target", "/a", "/b", true},
 	} {
 		before := render(tc.key + ": " + tc.from)

@@ -59,12 +59,9 @@ var implementedDirectives = []directiveGroup{
 		}
 		return b.addAlias(args)
 	}},
-	{names: "access_log", only: "off", apply: func(b *block, _ string, _ []string) error {
-		if b.kind != locationBlock {
-			return errUnsupported
-		}
-		return nil
-	}},
+	{names: "access_log", only: "off", apply: (*block).addAccessLogOff},
+	{names: "proxy_redirect proxy_cookie_domain proxy_cookie_path", maxArguments: 2, apply: (*block).addResponseRewrite},
+	{names: "proxy_cookie_flags", maxArguments: 4, apply: (*block).addResponseRewrite},
 	{names: "add_header", maxArguments: 3, apply: (*block).addHeaderEdit},
 	{names: "proxy_set_header grpc_set_header", maxArguments: 2, apply: (*block).addHeaderEdit},
 	{names: "proxy_hide_header grpc_hide_header", maxArguments: 1, apply: (*block).addHeaderEdit},
@@ -158,7 +155,6 @@ var unsupportedDirectives = []directiveGroup{
 		names: "alias error_page http listen resolver root server server_name try_files types proxy_cache_purge proxy_pass grpc_pass",
 	},
 	{closes: true, description: "They change the request, or the address from which it comes.", names: "proxy_bind proxy_method proxy_set_body grpc_bind"},
-	{closes: true, description: "They rewrite the headers of responses.", names: "proxy_cookie_domain proxy_cookie_flags proxy_cookie_path proxy_redirect"},
 	{
 		closes: true, description: "They configure TLS to the pods.",
 		names: `proxy_ssl_certificate proxy_ssl_certificate_key proxy_ssl_conf_command proxy_ssl_crl proxy_ssl_key_log proxy_ssl_password_file proxy_ssl_trusted_certificate

@@ -32,7 +32,7 @@ func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options
 	if err := p.validateSnippets(source, options); err != nil {
 		p.invalid = append(p.invalid, err)
 		p.invalidForHost = p.invalidForHost || p.out.hasHostSnippet
-		p.snippets = snippets{}
+		p.snippets = snippets{configuration: block{isUnlogged: server.isUnlogged || configuration.isUnlogged}}
 		return
 	}
 

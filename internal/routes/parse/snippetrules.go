@@ -98,7 +98,7 @@ func (b *block) parse(text string, kind blockKind) error {
 		err = fmt.Errorf("several directives are unusable (%s), of which %w", textutil.List(names, maxListedDirectives), err)
 	}
 	if err != nil {
-		*b = block{}
+		*b = block{isUnlogged: b.isUnlogged} // the requests for a closed route have the same tokens
 		if testsMethod(directives) {
 			err = fmt.Errorf("%w; to restrict methods, ask the operator for a rule in spec.ingress.requestRules, and to answer preflight requests, set enable-cors", err)
 		}

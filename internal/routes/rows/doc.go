@@ -18,7 +18,8 @@
 //
 // A route that is closed on purpose, by a snippet or as another spelling of a protected path, has its status as a flag.
 // The agent reports all other closed routes in holdfast_agent_ingress_closed. That metric misses refusals that only the
-// proxy decides, such as those of an HAProxy release that is too old for client certificates.
+// proxy decides, such as those of an HAProxy release that is too old for client certificates. Any route, open or closed,
+// can have the flag no-log.
 //
 // # Profiles
 //
