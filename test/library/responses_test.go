@@ -51,7 +51,7 @@ func TestResponseRewrites_EqualNginx(t *testing.T) {
 			location:    "proxy_redirect http:// https://;",
 		},
 		{
-			name:        "off",
+			name:        "disabled",
 			annotations: []string{"proxy-redirect-from: 'off'", "proxy-redirect-to: /", "proxy-cookie-domain: 'off'", "proxy-cookie-path: 'off'"},
 			location:    "proxy_cookie_domain off; proxy_cookie_path off; proxy_redirect off;",
 		},
@@ -137,9 +137,9 @@ func TestResponseRewrites_ChangeOnlyTheApplicationsHeaders(t *testing.T) {
 
 	connection := dialTCP(t, "", address)
 	defer connection.Close()
-	got := exchange(t, connection, "GET /"+query+" HTTP/1.1", `Host: a\x0ab.example`, "X-Forwarded-Proto: https")
-	if diff := cmp.Diff([]string{"https://ax0ab.example/a"}, got.header["Location"]); diff != "" {
-		t.Errorf("Location for a host with a backslash (-want +got):\n%s", diff)
+	got := exchange(t, connection, "GET /"+query+" HTTP/1.1", "Host: a$b.example", "X-Forwarded-Proto: https")
+	if diff := cmp.Diff([]string{"https://ab.example/a"}, got.header["Location"]); diff != "" {
+		t.Errorf("Location for an unusual host behind a trusted proxy (-want +got):\n%s", diff)
 	}
 }
 
@@ -155,8 +155,10 @@ func TestResponseRewrites_AreReportedWithAnEarlierTemplate(t *testing.T) {
 	}, objects)
 
 	var got []string
-	for _, p := range out.Ingress.Problems {
-		got = append(got, p.Name+" "+string(p.Reason))
+	for _, p := range out.Problems {
+		if p.Kind == "Ingress" {
+			got = append(got, p.Name+" "+string(p.Reason))
+		}
 	}
 	slices.Sort(got)
 	want := []string{"annotated AnnotationNotApplied", "annotated AnnotationNotApplied", "snippet AnnotationInvalid"}

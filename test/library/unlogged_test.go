@@ -33,11 +33,11 @@ func TestUnloggedRoutes_EqualNginx(t *testing.T) {
 	effort.SkipIfShort(t)
 	const location = "location = /quiet { access_log off; return 200; } location = /loud { return 200; }"
 	port := startLogin(t, respondOK)
-	objects := servingYAML(port, "{addresses: [127.0.0.1]}") + annotatedYAML("/off", logOff) + annotatedYAML("/invalid", "enable-access-log: 'no'") +
-		annotatedYAML("/snippet", "configuration-snippet: 'access_log off;'") + annotatedYAML("/on", "enable-access-log: 'true'", "server-snippet: '"+location+"'")
+	objects := servingYAML(port, "{addresses: [127.0.0.1]}") + annotatedYAML("/unlogged", logOff) + annotatedYAML("/invalid", "enable-access-log: 'no'") +
+		annotatedYAML("/snippet", "configuration-snippet: 'access_log off;'") + annotatedYAML("/logged", "enable-access-log: 'true'", "server-snippet: '"+location+"'")
 
 	nginxLog := filepath.Join(t.TempDir(), "access.log")
-	server := fmt.Sprintf("access_log %s; %s location / { PASS } location /off { access_log off; PASS } location /snippet { access_log off; PASS }", nginxLog, location)
+	server := fmt.Sprintf("access_log %s; %s location / { PASS } location /unlogged { access_log off; PASS } location /snippet { access_log off; PASS }", nginxLog, location)
 	socket, next := listenForLog(t)
 	out := renderEdited(t, withSetting(`accessLog.format: "%HU"`), objects)
 	both := nginxComparison{
@@ -45,7 +45,7 @@ func TestUnloggedRoutes_EqualNginx(t *testing.T) {
 		haproxy:    startOnTCP(t, out.Output, strings.NewReplacer("log stdout len", "log "+socket+" len", "hard-stop-after", "nbthread 1\n hard-stop-after").Replace(string(out.Configuration)), "127.0.0.1"),
 		ignoreBody: true,
 	}
-	for _, path := range strings.Fields("/ /off?token=1 /invalid /snippet /on /quiet /loud /last") {
+	for _, path := range strings.Fields("/ /unlogged?token=1 /invalid /snippet /logged /quiet /loud /last") {
 		both.same(t, "GET", "shop.example", path)
 	}
 
@@ -84,7 +84,9 @@ func TestUnloggedRoutes_AreCountedButNeverLeakTheirURI(t *testing.T) {
 					<-t.Context().Done()
 				}
 			})
-			ingress := func(name, annotations string) string { return accessYAML(name, name+".example", "/", logOff+";"+annotations) }
+			ingress := func(name, annotations string) string {
+				return accessYAML(name, name+".example", "/", logOff+";"+annotations)
+			}
 			objects := podsYAML("web", app) + podsYAML("dead", freeport.Reserve(t)) + ingressToYAML("dead", logOff) +
 				ingress("app", "proxy-read-timeout: '1';from-to-www-redirect: 'true'") + ingress("denied", onlyOthers) +
 				ingress("closed", "allowlist-source-range: invalid") + ingress("secure", "force-ssl-redirect: 'true'") +

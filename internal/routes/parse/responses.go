@@ -54,7 +54,7 @@ var responsesAnnotations = []annotation[responses]{{
 	keys:        keys(ingressNginx, cookieDomain),
 	description: "A domain and [its replacement in `Set-Cookie`](responses.md), such as `shop.internal shop.example`, or `off`.",
 	parse: func(r *responses, value string) error {
-		r.domains = r.parseReplacement(cookieDomain, value, parseCookieDomain)
+		r.domains = r.parseReplacement(cookieDomain, value, parseDomainReplacement)
 		return nil
 	},
 }, {
@@ -121,7 +121,7 @@ func parsePlainReplacement(args []string) (model.Replacement, error) {
 	return model.Replacement{From: args[0], To: args[1]}, nil
 }
 
-func parseCookieDomain(args []string) (model.Replacement, error) {
+func parseDomainReplacement(args []string) (model.Replacement, error) {
 	r, err := parsePlainReplacement(args)
 	r.From = strings.TrimPrefix(r.From, ".")
 	r.To = strings.TrimPrefix(r.To, ".")
@@ -131,7 +131,7 @@ func parseCookieDomain(args []string) (model.Replacement, error) {
 	return r, err
 }
 
-var cookieNamePattern = regexp.MustCompile("^[\\w!#%&'*+.^`-][\\w!#%&'*+.^`~-]*$")
+var plainCookieName = regexp.MustCompile("^[\\w!#%&'*+.^`-][\\w!#%&'*+.^`~-]*$")
 
 // cookieFlag is an argument of proxy_cookie_flags.
 type cookieFlag struct {
@@ -156,7 +156,7 @@ var cookieFlags = []cookieFlag{
 func parseCookieFlags(args []string) (flags model.CookieFlags, err error) {
 	switch name := args[0]; {
 	case name == "~", name == "~.*":
-	case cookieNamePattern.MatchString(name):
+	case plainCookieName.MatchString(name):
 		flags.Name = name
 	default:
 		return flags, errors.New("expected the name of a cookie, or ~ for all cookies")
@@ -207,7 +207,7 @@ func (b *block) addResponseRewrite(name string, args []string) error {
 		return nil
 	}
 
-	r := &b.responses
+	r := &b.responseEdits
 	r.named = append(r.named, name)
 	r.off = append(r.off, parsed.off...)
 	r.Redirects = append(r.Redirects, parsed.Redirects...)
@@ -227,7 +227,7 @@ func (r *responseDirectives) parse(name string, args []string) (err error) {
 		replacement, err = parsePlainReplacement(args)
 		r.Redirects = []model.Replacement{replacement}
 	case name == "proxy_cookie_domain":
-		replacement, err = parseCookieDomain(args)
+		replacement, err = parseDomainReplacement(args)
 		r.CookieDomains = []model.Replacement{replacement}
 	case name == "proxy_cookie_path":
 		replacement, err = parsePlainReplacement(args)
@@ -241,8 +241,8 @@ func (r *responseDirectives) parse(name string, args []string) (err error) {
 
 // completeResponseRewrites combines the annotations and the directives into Traffic.Responses.
 func (a *annotations) completeResponseRewrites(options *Options) {
-	own := &a.snippets.configuration.responses
-	server := &a.snippets.server.responses
+	own := &a.snippets.configuration.responseEdits
+	server := &a.snippets.server.responseEdits
 	hasDirectives := len(own.named)+len(server.named) > 0
 
 	// ingress-nginx writes the annotations for cookies before the snippet, and those for redirects after it.

@@ -74,7 +74,7 @@ func TestResponses_ReportWhatDoesNotApply(t *testing.T) {
 				i.Annotations[ingressNginx+name] = value
 			}
 
-			d := NewIngress(i, options)
+			d := NewIngress(i, &options)
 			got := result{Closed: d.Closed, Rewrites: d.Rules[0].Drafts[0].Traffic.Responses != nil, Unlogged: d.hasUnloggedRoutes()}
 			for _, p := range d.Problems {
 				got.Reasons = append(got.Reasons, p.Reason)

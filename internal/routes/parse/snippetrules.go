@@ -72,7 +72,7 @@ type block struct {
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
-	responses             responseDirectives
+	responseEdits         responseDirectives
 	// isUnlogged is true after "access_log off".
 	isUnlogged bool
 	// aliases maps the variables that auth_request_set defines to their values.
