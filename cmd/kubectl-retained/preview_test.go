@@ -104,6 +104,11 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "last slash", objects: strings.Replace(sibling("/b/"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
 		{name: "last slash beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b/"), want: "0 a=works b=works"},
 		{name: "unnoticed by clients", objects: sibling("/", "proxy-request-buffering: 'on'", "enable-access-log: 'false'"), want: "0 b=works"},
+		{name: "rewritten cookies", objects: sibling("/", "proxy-cookie-path: / /b/"), want: "0 b=works"},
+		{
+			name: "default for cookies", settings: "defaults: {annotations: {proxy-cookie-path: / /b/}}", want: "0 a=works",
+			objects: plainIngress + nginxConfigMap("proxy-cookie-path: / /b/"),
+		},
 		{name: "global snippet", objects: plainIngress + nginxConfigMap("server-snippet: hunter2"), want: "1 a=works controller=GlobalProtection"},
 		{name: "small header buffers", objects: plainIngress + nginxConfigMap("large-client-header-buffers: 4 16k"), want: "0 a=works"},
 		{

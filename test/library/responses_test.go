@@ -27,7 +27,7 @@ func TestResponseRewrites_EqualNginx(t *testing.T) {
 	effort.SkipIfShort(t)
 	snippet := func(text string) string { return "configuration-snippet: " + strconv.Quote(text) }
 	const (
-		several = `proxy_redirect http://web/a /first; proxy_redirect http://web/ https://shop.example/; proxy_redirect / "/a b/";
+		several = `proxy_redirect http://web/a /first; proxy_redirect http://web/ https://public.example/; proxy_redirect / "/a b/";
 			proxy_cookie_domain .web a.example; proxy_cookie_domain shop.internal .b.example; proxy_cookie_domain a.example never;
 			proxy_cookie_path /app/x /y; proxy_cookie_path /app ""; proxy_cookie_path /y /never;`
 		allFlags   = "proxy_cookie_flags ~ secure samesite=lax;"
@@ -42,8 +42,8 @@ func TestResponseRewrites_EqualNginx(t *testing.T) {
 	}{
 		{
 			name:        "annotations",
-			annotations: []string{"proxy-redirect-from: 'http://web/'", "proxy-redirect-to: /", "proxy-cookie-domain: WEB shop.example", "proxy-cookie-path: / /shop/"},
-			location:    "proxy_cookie_domain WEB shop.example; proxy_cookie_path / /shop/; proxy_redirect http://web/ /;",
+			annotations: []string{"proxy-redirect-from: 'http://web/'", "proxy-redirect-to: /", "proxy-cookie-domain: WEB public.example", "proxy-cookie-path: / /shop/"},
+			location:    "proxy_cookie_domain WEB public.example; proxy_cookie_path / /shop/; proxy_redirect http://web/ /;",
 		},
 		{
 			name:        "scheme",
@@ -86,7 +86,7 @@ func TestResponseRewrites_EqualNginx(t *testing.T) {
 	objects := podsYAML("web", port)
 	var servers []string
 	for _, tc := range cases {
-		objects += strings.Replace(withPath("/", annotatedYAML("/"+tc.name, tc.annotations...)), "host: shop.example", "host: "+tc.name+".example", 1)
+		objects += strings.Replace(withPath("/", annotatedYAML("/"+tc.name, tc.annotations...)), "shop.example", tc.name+".example", 1)
 		servers = append(servers, fmt.Sprintf("server_name %s.example; port_in_redirect off; %s location / { proxy_pass http://127.0.0.1:%d; %s }", tc.name, tc.server, port, tc.location))
 	}
 

@@ -144,6 +144,7 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "typo after a reinstall", edit: ingress(shop, typo), old: recreated, want: KindClosed},
 		{name: "typo that removes a path", edit: ingress(shop+"a", typo), old: served, want: KindClosed},
 		{name: "typo in tuning", edit: ingress(shop, "proxy-body-size=big"), old: served, want: KindHeld},
+		{name: "unsupported rewrite of cookies", edit: ingress(shop, "proxy-cookie-path=~."), old: served, want: KindDiffers},
 		{name: "typo in new tuning", edit: ingress("web/new new.example.org/", "proxy-body-size=big"), want: KindDiffers},
 		{name: "taken host", edit: ingress("web/new taken.example.org/a"), want: KindTaken, text: "another namespace"},
 		{name: "shared host", settings: "tenants: {sharedHosts: [taken.example.org]}", edit: ingress("web/new taken.example.org/a")},

@@ -104,12 +104,8 @@ var globalSettings = []globalSetting{
 		harmless: []string{"/.well-known/acme-challenge"},
 		fix:      "give these paths an Ingress of their own",
 	},
-	{
-		keys:         "limit-rate proxy-redirect-from proxy-cookie-domain proxy-cookie-path",
-		harmless:     off,
-		isOverridden: hasAnnotation,
-		fix:          noSuchSetting,
-	},
+	{keys: "limit-rate", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
+	{keys: "proxy-redirect-from proxy-redirect-to proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "service-upstream stream-snippet proxy-add-original-uri-header", harmless: off, fix: noSuchSetting},
 }
 

@@ -56,6 +56,7 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 	switch key {
 	case "proxy-body-size", keyRequestBuffering, "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect",
 		"force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
+		"proxy-redirect-from", "proxy-redirect-to", "proxy-cookie-domain", "proxy-cookie-path",
 		"global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie", keyCustomErrors, keyDisableErrors:
 		annotate(strings.TrimPrefix(key, "global-"), value)
