@@ -41,6 +41,7 @@ var (
 		"location / { deny all; }", `location ~* "\.php$|/" { return 302 /%[env(HOME)]; }`, "location ~ /(.*)/(.*)x { rewrite ^ /x redirect; }", `rewrite "a)|(b" / break;`,
 		"access_log off; proxy_cookie_flags ~ secure samesite=lax;", "location /x { access_log off; deny all; }", "proxy_redirect / /" + padding + ";",
 		"return 200;", "location / { return 200 " + injected + "; }", `return 200 "%[env(HOME)]|,auth,>\1 <no value>\n\nbackend ` + injected + `";`,
+		`return 503 "Back at 18:00";`, `return 404 "%[env(HOME)]|,auth,>\1 <no value>\n\nbackend ` + injected + `";`, "return 410 a" + padding + ";",
 		"location ~ acme-challenge { add_header Content-Type text/plain; return 200 " + strings.Repeat("a", 1024) + "; }", "server_tokens off; proxy_cache " + injected + ";",
 		"location /" + padding + " { deny all; }", "location ~ ^/" + padding + " { return 200 a; }", "return 200 a" + padding + ";", "rewrite ^/(.*)$ /" + padding + "$1 break;",
 		"add_header X-A" + padding + " b;", "proxy_set_header X-A b" + padding + ";", "return 302 https://x.example/" + padding + ";",
