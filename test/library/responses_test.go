@@ -116,7 +116,7 @@ func TestResponseRewrites_ChangeOnlyTheApplicationsHeaders(t *testing.T) {
 	objects := startApp(t, respondWithQuery) +
 		annotatedYAML("/sticky", "affinity: cookie", "configuration-snippet: 'proxy_cookie_flags ~ nohttponly secure;'") +
 		annotatedYAML("/own", "proxy-cookie-path: / /own/", "proxy-cookie-domain: web own.example", "configuration-snippet: 'proxy_cookie_domain web own.example;'") +
-		withPath("/", strings.Replace(annotatedYAML("/any", "proxy-redirect-from: 'http://web/'", "proxy-redirect-to: /"), "shop.example", "'*.example'", 1))
+		withPath("/", strings.Replace(annotatedYAML("/any", "proxy-redirect-from: 'http://web/'", "proxy-redirect-to: /"), "shop.example", "*.example", 1))
 	address := serveOnTCP(t, objects, withDefaults(t,
 		"annotations: {proxy-cookie-domain: web shop.example, proxy-cookie-path: / /fleet/}, locked: [proxy-cookie-domain]", `listeners.trustedProxies: ["127.0.0.1"]`))
 
@@ -137,9 +137,9 @@ func TestResponseRewrites_ChangeOnlyTheApplicationsHeaders(t *testing.T) {
 
 	connection := dialTCP(t, "", address)
 	defer connection.Close()
-	got := exchange(t, connection, "GET /"+query+" HTTP/1.1", "Host: a$b.example", "X-Forwarded-Proto: https")
+	got := exchange(t, connection, "GET /"+query+" HTTP/1.1", "Host: a~b.example", "X-Forwarded-Proto: https")
 	if diff := cmp.Diff([]string{"https://ab.example/a"}, got.header["Location"]); diff != "" {
-		t.Errorf("Location for an unusual host behind a trusted proxy (-want +got):\n%s", diff)
+		t.Errorf("Location for an unusual host behind a trusted proxy, status %d (-want +got):\n%s", got.status, diff)
 	}
 }
 
