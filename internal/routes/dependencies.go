@@ -12,8 +12,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 )
 
-// MissingEntries returns, by the path of a list in spec.user, the entries that the operator would have to add for the
-// objects of a namespace, or of all namespaces if it is empty. needsHost selects the paths for which a host should be granted.
+// MissingEntries returns, by the path of a list in spec.ingress, the entries that the operator would have to add for the
+// objects of a namespace, or of all namespaces if it is empty. needsHost selects the paths without a host that should be served.
+// It never shares a host, because that is safe only together with the choice of an owner.
 func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) bool) map[string][]string {
 	missing := map[string][]string{}
 	addIf := func(condition bool, option, entry string) {
@@ -29,9 +30,8 @@ func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) b
 		}
 
 		for draft := range m.Drafts {
-			isRefused := !draft.Site.IsZero() && !draft.IsChallenge() && !r.objects.Hosts.MayUse(m.Namespace, draft.Site) && needsHost(draft.From)
+			isRefused := !draft.IsChallenge() && !r.objects.Hosts.MayUse(m.Namespace, model.AnySite) && needsHost(draft.From)
 			addIf(isRefused && draft.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
-			addIf(isRefused && draft.Site != model.AnySite, "tenants.sharedHosts", draft.Site.String())
 
 			mayUseClusterIP := options.Tenants.ServiceUpstreamNamespaces.Has(m.Namespace)
 			addIf(draft.Traffic.ClusterIP && !mayUseClusterIP, "tenants.serviceUpstreamNamespaces", m.Namespace)
@@ -78,7 +78,7 @@ type Dependency struct {
 	Port           networkingv1.ServiceBackendPort
 	Hosts          []string
 	PasswordFormat string
-	// UnlistedHosts use the certificate too if it covers them, because of tls.includeUnlistedHosts.
+	// UnlistedHosts use the certificate too if it covers them, as aliases or because of tls.includeUnlistedHosts.
 	UnlistedHosts []string
 }
 
@@ -139,8 +139,9 @@ func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Depe
 		Port:   networkingv1.ServiceBackendPort{Number: 80},
 	})
 
+	unlisted := slices.Concat(decl.UnlistedHosts, decl.ServerAliases.Names)
 	for _, entry := range decl.TLS {
-		d := Dependency{User: decl.Object, Object: decl.Sibling("Secret", entry.Secret), UnlistedHosts: decl.UnlistedHosts}
+		d := Dependency{User: decl.Object, Object: decl.Sibling("Secret", entry.Secret), UnlistedHosts: unlisted}
 		for _, name := range entry.Names {
 			d.Hosts = append(d.Hosts, name.Host)
 		}

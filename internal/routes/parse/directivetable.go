@@ -62,6 +62,7 @@ var implementedDirectives = []directiveGroup{
 	{names: "access_log", only: "off", apply: (*block).addAccessLogOff},
 	{names: "proxy_redirect proxy_cookie_domain proxy_cookie_path", maxArguments: 2, apply: (*block).addResponseRewrite},
 	{names: "proxy_cookie_flags", maxArguments: 4, apply: (*block).addResponseRewrite},
+	{names: "expires", maxArguments: 2, apply: (*block).addExpires},
 	{names: "add_header", maxArguments: 3, apply: (*block).addHeaderEdit},
 	{names: "proxy_set_header grpc_set_header", maxArguments: 2, apply: (*block).addHeaderEdit},
 	{names: "proxy_hide_header grpc_hide_header", maxArguments: 1, apply: (*block).addHeaderEdit},

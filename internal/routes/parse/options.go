@@ -64,7 +64,7 @@ func NewOptions(config *v1alpha1.IngressConfig) (Options, error) {
 	}
 
 	err := cmp.Or(o.validate(), o.parseHosts(), o.parseTrustedProxies(), o.parseAuthURLs(), o.parseExternalNames(),
-		o.Defaults.complete(o.ErrorPages), o.validateGatewayAPI())
+		o.Defaults.complete(o.ErrorPages), o.validateGatewayAPI(), o.validatePassthrough())
 	if c := o.Defaults.client; c != nil {
 		o.sharedClientCAs = append(o.sharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
 	}
@@ -204,6 +204,20 @@ func (o *Options) LimitsOf(namespace string) v1alpha1.NamespaceLimits {
 // IsShared reports whether every namespace may add paths to a canonical host.
 func (o *Options) IsShared(host string) bool {
 	return len(o.sharedHosts) > 0 && (slices.Contains(o.sharedHosts, host) || slices.Contains(o.sharedHosts, model.WildcardOf(host)))
+}
+
+// AssignedOwner returns the namespace in the most specific entry of HostOwners that covers a host, or "".
+// A wildcard covers any depth.
+func (o *Options) AssignedOwner(host string) string {
+	if len(o.HostOwners) == 0 {
+		return "" // avoids building the wildcards
+	}
+	for _, name := range model.Covering(host) {
+		if namespace := o.HostOwners[name]; namespace != "" {
+			return namespace
+		}
+	}
+	return ""
 }
 
 // MayUsePasswords reports whether the Secret is in the namespace, or is shared for this purpose.

@@ -80,6 +80,8 @@ type block struct {
 	responseEdits         responseDirectives
 	// isUnlogged is true after "access_log off".
 	isUnlogged bool
+	// expiry is nil without an expires directive.
+	expiry *model.Expiry
 	// unsentText says why the text of a refusal is not sent.
 	unsentText error
 	// aliases maps the variables that auth_request_set defines to their values.
