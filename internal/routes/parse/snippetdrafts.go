@@ -32,7 +32,7 @@ func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options
 	if err := p.validateSnippets(source, options); err != nil {
 		p.invalid = append(p.invalid, err)
 		p.invalidForHost = p.invalidForHost || p.out.hasHostSnippet
-		p.snippets = snippets{}
+		p.snippets = snippets{configuration: block{isUnlogged: server.isUnlogged || configuration.isUnlogged}}
 		return
 	}
 
@@ -168,6 +168,7 @@ func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
 	c.Targets = nil
 	c.Traffic.Rewrite = nil
 	c.Traffic.ForwardedPrefix = ""
+	c.Traffic.Unlogged = c.Traffic.Unlogged || rule.isUnlogged
 	if rule.Refuses {
 		c.Action = model.Action{Kind: model.Close, Status: rule.refusalStatus, Text: rule.body}
 	} else {
