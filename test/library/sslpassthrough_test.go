@@ -179,7 +179,7 @@ func TestSSLPassthrough_NeedsItsRules(t *testing.T) {
 func TestView_DescribesSSLPassthrough(t *testing.T) {
 	objects := namedServiceYAML("web") + namedServiceYAML("api") + namedServiceYAML("sso") +
 		withTLSFor("db.example", ingressTo("web", "shop/db", "db.example/", sslPassthrough, fromOffice)) +
-		ingressTo("api", "shop/api", "db.example/v.+", "use-regex: 'true'") +
+		ingressTo("api", "shop/api", "db.example/.+x", "use-regex: 'true'") +
 		withTLSFor("login.x.org", ingressTo("sso", "shop/login", "login.x.org/", sslPassthrough, "auth-url: 'http://api/'"))
 	out := renderEdited(t, withSSLPassthrough(t, withSetting("tls.defaultCertificate: {name: tls}")), objects, edgeSecret(t, "tls", "*.x.org"))
 
@@ -191,8 +191,9 @@ func TestView_DescribesSSLPassthrough(t *testing.T) {
 		}
 	}
 
+	// The open expression takes some plain requests from the path /, but no connection.
 	want := map[string][]string{
-		"db":    {"Served", "http: Forward web:80 Restricted", "https: Passthrough web:80 Restricted"},
+		"db":    {"Served", "http: Forward web:80 Public", "https: Passthrough web:80 Restricted"},
 		"api":   {"Served", "http: Forward api:80 Public"},
 		"login": {"Degraded", ": Forward sso:80 Authenticated"},
 	}

@@ -41,6 +41,8 @@ type Options struct {
 	LacksProtectedPaths bool
 	// LacksRequestTests is true if the template cannot evaluate a model.RequestTest, like such a copy.
 	LacksRequestTests bool
+	// LacksResponseRules is true if the template can neither rewrite redirects and cookies nor keep a route out of the log.
+	LacksResponseRules bool
 
 	sharedHosts     []string
 	sharedClientCAs []string

@@ -89,6 +89,7 @@ var userNames = map[string]string{
 	"stream-body":       "proxy-request-buffering",
 	"buffer-body":       "proxy-request-buffering",
 	"body-size":         "proxy-body-size",
+	unloggedFlag:        "enable-access-log",
 	"timeout":           "proxy-read-timeout or proxy-send-timeout",
 	"vhost":             "upstream-vhost",
 	"forwarded-prefix":  "x-forwarded-prefix",
@@ -114,7 +115,8 @@ var shownSettings = []string{
 
 // impliedFlags follow from the target, or from other flags and settings.
 var impliedFlags = []string{
-	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag, conditionalFlag,
+	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag,
+	responsesSetting, conditionalFlag,
 }
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
@@ -480,6 +482,10 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		shown = strings.Trim(row.Value, ",")
 	case "cors":
 		if r.addCORS(row.Value) {
+			return
+		}
+	case responsesSetting:
+		if r.addResponses(row.Value) {
 			return
 		}
 	case "limits":
