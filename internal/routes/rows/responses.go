@@ -76,5 +76,6 @@ func withoutCredentials(url string) string {
 
 // hasStatus reports whether the row of a closed route has a status.
 func (r Route) hasStatus() bool {
-	return !slices.Contains([]string{"", "," + unloggedFlag + ","}, r.flags)
+	flags := strings.TrimSuffix(r.flags, conditionalFlag+",") // it comes last
+	return !slices.Contains([]string{"", ",", "," + unloggedFlag + ","}, flags)
 }
