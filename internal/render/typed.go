@@ -146,8 +146,8 @@ func ToTyped(o *unstructured.Unstructured) (any, error) {
 	case corev1.SchemeGroupVersion.WithKind("Secret"):
 		out = &corev1.Secret{}
 	case corev1.SchemeGroupVersion.WithKind("ConfigMap"):
-		certificates, _, _ := unstructured.NestedString(o.Object, "data", secrets.CAKey)
-		return secrets.FromConfigMap(o.GetNamespace(), o.GetName(), string(o.GetUID()), certificates), nil
+		data, _, _ := unstructured.NestedStringMap(o.Object, "data")
+		return secrets.FromConfigMap(o.GetNamespace(), o.GetName(), string(o.GetUID()), data), nil
 	default:
 		return nil, nil
 	}

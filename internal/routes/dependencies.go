@@ -69,7 +69,7 @@ func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) b
 	return missing
 }
 
-// Dependency is one use of a Service or a Secret.
+// Dependency is one use of a Service, a Secret or a ConfigMap.
 type Dependency struct {
 	model.Object
 	// User is the Ingress or the route that refers to the Service or the Secret. It is empty if the template refers to it.
@@ -78,6 +78,8 @@ type Dependency struct {
 	Port           networkingv1.ServiceBackendPort
 	Hosts          []string
 	PasswordFormat string
+	// HasHeaders is true for a ConfigMap with headers.
+	HasHeaders bool
 	// UnlistedHosts use the certificate too if it covers them, because of tls.includeUnlistedHosts.
 	UnlistedHosts []string
 }
@@ -146,6 +148,10 @@ func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Depe
 		}
 
 		out = append(out, d)
+	}
+
+	for _, configMap := range decl.HeaderConfigMaps() {
+		out = append(out, Dependency{User: decl.Object, Object: configMap, HasHeaders: true})
 	}
 
 	if a := decl.Auth; a != nil && a.URL != nil {

@@ -125,6 +125,9 @@ func decodeInput(t *testing.T, documents []string) (in *Input, options parse.Opt
 			}
 
 			group.Secrets = append(group.Secrets, secrets.Parse(s))
+		case "ConfigMap":
+			data := decode[corev1.ConfigMap](t, document).Data
+			group.Secrets = append(group.Secrets, secrets.FromConfigMap(meta.Namespace, meta.Name, string(meta.UID), data))
 		case "Namespace":
 			group.Namespaces = append(group.Namespaces, decode[corev1.Namespace](t, document))
 		case "Owners":

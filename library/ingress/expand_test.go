@@ -89,7 +89,7 @@ func TestExpand_WatchesCoverNamedObjects(t *testing.T) {
 	const secrets = "certs generated pki shop users"
 	want := map[string]string{
 		"classes": "", "terminating": "", "ingresses": "shop", "services": "edge errors login shop sso",
-		"certificates": secrets, "referenced": secrets, "fallback": "generated",
+		"certificates": secrets, "referenced": secrets, "fallback": "generated", "holdfast.ca-configmaps": "shop",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("namespaces (-want +got):\n%s", diff)

@@ -1,8 +1,8 @@
 # RBAC for the Ingress library. It lets the controller watch the library's inputs in all
 # namespaces, report problems as events, and write addresses to the Ingress status.
 #
-# This grants read access to all Secrets, although the controller watches only some. To narrow it, set
-# spec.ingress.watch.namespaces, and grant access to Secrets only in those namespaces and in those
+# This grants read access to all Secrets and ConfigMaps, although the controller watches only some. To narrow
+# it, set spec.ingress.watch.namespaces, and grant access to them only in those namespaces and in those
 # of the Secrets that other settings name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -20,6 +20,11 @@ rules:
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [namespaces, services, secrets]
+  verbs: [list, watch]
+# The controller watches only the ConfigMaps that custom-headers and auth-proxy-set-headers name, each by its name.
+# Without this rule, only the Ingresses with those annotations are closed.
+- apiGroups: [""]
+  resources: [configmaps]
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [events]

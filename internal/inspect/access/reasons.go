@@ -8,11 +8,13 @@ import (
 // BackendVerificationChanged is the Weakening.Reason for another CA or hostname in a BackendTLSPolicy.
 const BackendVerificationChanged = "BackendVerificationChanged"
 
+// AuthenticationChanged is the Weakening.Reason for an authentication that may accept other users.
+const AuthenticationChanged = "AuthenticationChanged"
+
 // The other values of Weakening.Reason. docs/concepts/access.md explains them.
 const (
 	opened                = "Opened"
 	authenticationRemoved = "AuthenticationRemoved"
-	authenticationChanged = "AuthenticationChanged"
 	sourcesWidened        = "SourcesWidened"
 	proxiesWidened        = "TrustedProxiesWidened"
 	redirectRemoved       = "HTTPSRedirectRemoved"
@@ -38,7 +40,7 @@ var changesByReason = map[string]string{
 func (w Weakening) AfterText() string {
 	parts := []string{w.After.String()}
 	if w.Before.String() == w.After.String() {
-		if w.Reason == authenticationChanged {
+		if w.Reason == AuthenticationChanged {
 			parts = append(parts, w.Before.describeCredentialsOf(w.After))
 		} else if change := changesByReason[w.Reason]; change != "" {
 			parts = append(parts, change)

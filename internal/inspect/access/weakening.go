@@ -16,7 +16,7 @@ func (a *Access) weakeningReason(next *Access) string {
 	case a.dependsOnSource() && !a.trustedProxies.containsAll(next.trustedProxies):
 		return proxiesWidened
 	case a.credentialsChangedBy(next):
-		return authenticationChanged
+		return AuthenticationChanged
 	}
 	return ""
 }

@@ -101,8 +101,9 @@ func RoleOf(name string) Role {
 // UsesBackendTLS reports whether a BackendTLSPolicy applies to the backends of a kind of route.
 func UsesBackendTLS(name string) bool { return name == KindHTTPRoute || name == KindGRPCRoute }
 
-// CAWatchName is the key in watchedResources under which the Ingress library watches the ConfigMaps that policies name.
-const CAWatchName = "holdfast.ca-configmaps"
+// ConfigMapWatchName is the key in watchedResources under which the Ingress library watches the ConfigMaps that
+// policies and annotations name. Stored inputs have this key, so it must not change.
+const ConfigMapWatchName = "holdfast.ca-configmaps"
 
 // GroupVersionResource returns the resource for requests to the API server.
 func (k Kind) GroupVersionResource() schema.GroupVersionResource {

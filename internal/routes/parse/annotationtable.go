@@ -128,8 +128,8 @@ var annotationTable = slices.Concat(implementedAnnotations, ignorableAnnotations
 
 var unsupportedAnnotations = []annotationGroup{
 	{
-		support: unsupported, description: "Web application firewalls, TLS policies, client certificates toward pods, and headers from a ConfigMap.",
-		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers proxy-ssl-secret custom-headers auth-proxy-set-headers"),
+		support: unsupported, description: "Web application firewalls, TLS policies, and client certificates toward pods.",
+		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers proxy-ssl-secret"),
 	},
 	{
 		support: unsupported, description: "Authentication, including external authentication and client certificates.",

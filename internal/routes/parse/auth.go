@@ -20,6 +20,8 @@ type Auth struct {
 	// URL is the server for Policy.External. SetsHost is true if its Host header is overridden.
 	URL      *AuthURL
 	SetsHost bool
+	// HeadersFrom is the ConfigMap with further headers for that server, or the zero value.
+	HeadersFrom model.Object
 	// Err says why the annotations do not fit together.
 	Err error
 }
@@ -33,7 +35,7 @@ type authentication struct {
 	wantsDefault, optsOut bool
 }
 
-var authenticationAnnotations = slices.Concat(basicAuthAnnotations, externalAuthAnnotations, []annotation[authentication]{{
+var authenticationAnnotations = slices.Concat(basicAuthAnnotations, externalAuthAnnotations, authHeadersAnnotations, []annotation[authentication]{{
 	keys: keys(ingressNginx, "satisfy"), parse: parseSatisfy,
 	description: "`any` admits a request that passes the allow list, basic authentication or external authentication. The default is `all`. A deny list always applies.",
 }, {
@@ -64,6 +66,7 @@ func (a *authentication) result(namespace string) *Auth {
 	_, out.SetsHost = a.external.requestHeaders["Host"]
 	if a.external.isRequested() {
 		out.Policy.External, out.Err = a.external.result()
+		out.HeadersFrom = configMapName(namespace, a.external.headersReference)
 	}
 	if a.basic.isRequested() {
 		out.Policy.Basic = &policy.Basic{Realm: a.basic.realm}

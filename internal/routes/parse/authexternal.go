@@ -23,6 +23,8 @@ type externalAuth struct {
 	identityHeaders               []string
 	identitySources               map[string]policy.HeaderSource
 	requestHeaders                map[string]policy.Template
+	// headersReference is the value of auth-proxy-set-headers.
+	headersReference string
 	// aliases maps the variables that auth_request_set defines to their values.
 	aliases         map[string]string
 	alwaysSetCookie bool

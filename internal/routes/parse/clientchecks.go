@@ -103,8 +103,9 @@ type authMethods struct {
 }
 
 type externalMethod struct {
-	url    *AuthURL
-	policy policy.External
+	url         *AuthURL
+	headersFrom model.Object
+	policy      policy.External
 }
 
 func methodsOf(a *Auth) (m authMethods) {
@@ -113,7 +114,7 @@ func methodsOf(a *Auth) (m authMethods) {
 		m.basic = basicAuth{enabled: true, secret: a.Passwords.String(), isMap: a.PasswordsByKey}
 	}
 	if a.Policy.External != nil {
-		m.external = &externalMethod{url: a.URL, policy: *a.Policy.External}
+		m.external = &externalMethod{url: a.URL, headersFrom: a.HeadersFrom, policy: *a.Policy.External}
 		m.external.policy.SignIn = ""
 	}
 	return m

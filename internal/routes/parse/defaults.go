@@ -124,7 +124,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	all := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(d.Annotations)) {
 		isAccessOrTraffic := kindOf(name) != 0 || name == "satisfy" || trafficDefault.MatchString(name)
-		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic {
+		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic || name == authHeadersName {
 			return fmt.Errorf("%q is unknown or cannot have a default; check its spelling, and use an annotation for access or traffic, without its prefix", name)
 		}
 

@@ -112,18 +112,22 @@ func expandStatic(value string, static map[string]string) string {
 }
 
 func validateAddedHeaders(headers []model.Header) error {
-	size := 0
 	for _, h := range headers {
 		if strings.Contains(h.Value, "$") || !printableASCII.MatchString(h.Value) {
 			return withValue(h.Name, errors.New("a snippet uses an unsupported variable, or combines a variable of the request with other text; set that header in the application"))
 		}
-
-		// A header without a Value comes from a variable of the request, so assume the largest size.
-		size += len(h.Name) + len(": ") + cmp.Or(len(h.Value), maxVariableBytes)
 	}
 
-	if size > maxEditedHeaderBytes {
+	if addedBytes(headers) > maxEditedHeaderBytes {
 		return fmt.Errorf("the snippets add more than %d bytes of headers; set some of them in the application", maxEditedHeaderBytes)
 	}
 	return nil
+}
+
+func addedBytes(headers []model.Header) (size int) {
+	for _, h := range headers {
+		// A header without a Value comes from a variable of the request, so assume the largest size.
+		size += len(h.Name) + len(": ") + cmp.Or(len(h.Value), maxVariableBytes)
+	}
+	return size
 }

@@ -41,6 +41,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.enforceLockedTimeouts(d)
 	p.traffic.BufferBody = p.delivery.buffers && !d.Parsed.BufferBody
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
+	p.checkConfigMapNames(source.Namespace)
 	p.completeSnippets(source, options)
 	p.complete(&merged)
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]

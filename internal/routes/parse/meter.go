@@ -118,6 +118,7 @@ func (m *meter) addAnnotations(d *Declaration) {
 	const escapedBytes = 7
 	idBytes := len(d.Namespace) + len(d.RowName())
 	m.routeValueBytes = fixedBytes + len(d.Namespace) + 3*idBytes
+	m.addHeaderConfigMaps(d)
 	for key, value := range d.Meta.Annotations {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
 			words := len(splitList(value))

@@ -24,6 +24,7 @@ type References struct {
 func NewReferences(meta *metav1.ObjectMeta, inSpec []model.Object, options *Options) References {
 	annotation := func(name string) string { return strings.TrimSpace(meta.Annotations[ingressNginx+name]) }
 	annotated := append(annotatedSecrets(meta), model.Object{Kind: "Service", Namespace: meta.Namespace, Name: annotation("default-backend")})
+	annotated = append(annotated, annotatedConfigMaps(meta)...)
 	if u, _ := parseAuthURL(annotation("auth-url")); u != nil { // an invalid URL names nothing
 		if service, ok := u.Service(meta.Namespace, options); ok {
 			annotated = append(annotated, service)

@@ -32,6 +32,9 @@ type settings struct {
 	standby   string // the Service in the default-backend annotation
 
 	customErrors customErrors
+
+	// customHeaders is the value of the annotation custom-headers.
+	customHeaders string
 }
 
 var implementedAnnotations = slices.Concat(
@@ -47,6 +50,7 @@ var implementedAnnotations = slices.Concat(
 	into(customErrorsAnnotations, func(s *settings) *customErrors { return &s.customErrors }),
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
+	into(customHeadersAnnotations, func(s *settings) *string { return &s.customHeaders }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
 	into(splitAnnotations, func(s *settings) *string { return &s.standby }),
 )

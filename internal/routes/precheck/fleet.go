@@ -1,7 +1,7 @@
 // Package precheck tells the author of one Ingress what a fleet will do with it, before it is stored.
 //
 // It runs the controller's own decision with the fleet's settings and host owners, but without any other object. Every
-// Service and Secret is a valid stand-in, and the problems that depend on other Ingresses or routes are left out. The
+// Service, Secret and ConfigMap is a valid stand-in, and the problems that depend on other Ingresses or routes are left out. The
 // order in which a chart applies its objects therefore does not matter. Only the ServedRoute shows the rest, such as a
 // missing Service, a path that another Ingress has, or a full fleet.
 //

@@ -219,6 +219,9 @@ func TestCheck_NoOrderOfWorkingSiteWarns(t *testing.T) {
 		"one Secret for passwords and a CA": {site: []*networkingv1.Ingress{
 			ingress(main+" tls:tls:shop.example.org", "auth-type=basic", "auth-secret=both", "auth-tls-secret=web/both"), ingress("web/api shop.example.org/api"),
 		}},
+		"headers from ConfigMaps": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org", "custom-headers=web/headers", "auth-url=http://login/", "auth-proxy-set-headers=login"),
+		}},
 		"wildcard, redirect and challenge": {site: []*networkingv1.Ingress{
 			ingress(main, "from-to-www-redirect=true"), ingress("web/all *.example.org/"), ingress("web/solver shop.example.org/.well-known/acme-challenge/token"),
 		}},

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/standin"
 )
 
-// addStandIns adds every Service and Secret that the Ingress or the settings name.
+// addStandIns adds every Service, Secret and ConfigMap that the Ingress or the settings name.
 //
 // The Secrets without passwords share one certificate, because making one for each would be most of the work of a check.
 // It covers no host, so isWorthWarning ignores the problems of certificates.
@@ -31,6 +31,15 @@ func addStandIns(in *routes.Input, ingress *parse.Declaration, options *parse.Op
 	for name, all := range uses {
 		if name.Kind == "Service" {
 			in.Services = append(in.Services, standin.Service(all))
+			continue
+		}
+		if name.Kind == "ConfigMap" {
+			configMap, err := standin.ConfigMap(all, in.Now)
+			if err != nil {
+				return fmt.Errorf("creating a stand-in for a ConfigMap: %w", err)
+			}
+
+			in.Secrets = append(in.Secrets, secrets.FromConfigMap(name.Namespace, name.Name, "", configMap.Data))
 			continue
 		}
 		if certificate != nil && !hasPasswords[name] {

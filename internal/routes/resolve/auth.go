@@ -45,6 +45,9 @@ func (r *resolver) authentication(m *admit.Member) (_ *authentication, err error
 		if err != nil {
 			return nil, parse.AuthURLError(err)
 		}
+		if err := r.addAuthHeaders(m, a.Policy.External); err != nil {
+			return nil, err
+		}
 
 		a.backends = finder.backends
 	}

@@ -52,10 +52,11 @@ func (r Route) IsSuspended() bool {
 // IsClosedByFault reports whether the route is closed until someone corrects an object. See model.Action.Status.
 func (r Route) IsClosedByFault() bool {
 	isInvalidRule := r.Object().Kind != model.KindIngress && !r.hasFlag("403")
-	return r.Backend == ClosedBackend && (r.flags == "" || isInvalidRule)
+	return r.Backend == ClosedBackend && (r.flags == "" || isInvalidRule || r.AwaitsBackend())
 }
 
-// AwaitsBackend reports whether the route is suspended until its Service exists, or until a grant permits it.
+// AwaitsBackend reports whether the route is suspended until its Service or its ConfigMap of response headers exists, or
+// until a grant permits it.
 func (r Route) AwaitsBackend() bool { return r.IsSuspended() && !r.Refuses() }
 
 // Refuses reports whether the route is closed, other than with the server error of an invalid rule or a missing backend.

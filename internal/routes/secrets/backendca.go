@@ -24,17 +24,6 @@ const MaxBackendCABytes = 512 << 10
 // other threads wait, and the time grows faster than their number. A bundle of all public CAs has about 150.
 const MaxBackendCAs = 200
 
-// FromConfigMap returns a ConfigMap as a Secret that has only the given value for CAKey.
-func FromConfigMap(namespace, name, uid, certificates string) *Secret {
-	return &Secret{
-		Object:    model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name},
-		ID:        model.Digest(namespace, name, uid),
-		Data:      map[string][]byte{CAKey: []byte(certificates)},
-		Bytes:     len(certificates),
-		backendCA: &lazyCA{},
-	}
-}
-
 // BackendCA has the certificates of one object against which backends are verified.
 type BackendCA struct {
 	// PEM is canonical. HasRoot is true if one of its certificates is self-signed.

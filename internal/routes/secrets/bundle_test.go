@@ -40,7 +40,7 @@ func TestCABundle_AcceptsOrNamesUnusualCertificates(t *testing.T) {
 		"no certificate":         {withBytes("hunter2"), "certificate number 2 is refused (x509: malformed certificate); remove"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			source := FromConfigMap("shop", "ca", "1", string(slices.Concat(ca.PEM, tc.second, ca.PEM)))
+			source := FromConfigMap("shop", "ca", "1", map[string]string{CAKey: string(slices.Concat(ca.PEM, tc.second, ca.PEM))})
 			_, clientErr := parseClientCA(source, 1)
 			index := Index{Current: map[model.Object]*Secret{source.Object: source}}
 			_, backendErr := index.BackendCA(source.Object)

@@ -1,4 +1,4 @@
-// Package standin makes valid replacements for the Services and Secrets that a prediction cannot read.
+// Package standin makes valid replacements for the Services, Secrets and ConfigMaps that a prediction cannot read.
 package standin
 
 import (

@@ -235,9 +235,9 @@ func (c *encoder) entryOf(key watchedObject) *entry {
 // storesContent reports whether the entry e gets the content of its object o. Otherwise it gets only a hash.
 func storesContent(e *entry, o *queue.Object) bool {
 	switch {
-	case e.Resource == model.CAWatchName:
+	case e.Resource == model.ConfigMapWatchName:
 		// The ConfigMap with a CA remains an input while its policy is held for being too large. Its content would be
-		// stored although the size limit has refused it.
+		// stored although the size limit has refused it. A ConfigMap with headers can have credentials.
 		return false
 	case build.IsEndpointChange(render.ObjectChange{New: o}):
 		return false // endpoints change too often to be worth storing

@@ -57,7 +57,7 @@ var (
 		{"auth-tls-", "auth-tls-secret", "credentials"},
 		{"auth-secret auth-realm satisfy", "auth-type", "basic"},
 		{"auth-secret auth-realm satisfy auth-type", "auth-secret", "credentials"},
-		{"auth-signin auth-method auth-res auth-req auth-snippet auth-always", "auth-url", "https://login.example/auth"},
+		{"auth-signin auth-method auth-res auth-req auth-snippet auth-always auth-proxy", "auth-url", "https://login.example/auth"},
 	}
 
 	// annotationValues has plausible values for each key.
@@ -89,6 +89,8 @@ var (
 		{nginxPrefix + "auth-method", []string{"GET", "POST", "CONNECT"}},
 		{nginxPrefix + "auth-response-headers", headers},
 		{nginxPrefix + "auth-snippet", snippets},
+		{nginxPrefix + "auth-proxy-set-headers", configMapNames},
+		{nginxPrefix + "custom-headers", configMapNames},
 		{nginxPrefix + "auth-request-redirect", urls},
 		{nginxPrefix + "auth-always-set-cookie", booleans},
 		{nginxPrefix + "auth-tls-secret", secrets},

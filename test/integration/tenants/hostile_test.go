@@ -40,6 +40,7 @@ func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructu
 			out = append(out, h.revisions(h.ingress(fmt.Sprint("ingress", name)))...)
 		}
 		out = append(out, toUnstructured(credentials(h.namespace, h.pair().certificate)))
+		out = append(out, toUnstructured(h.headerConfigMap()))
 		// The names are those of the victim's Ingresses, in case a key lacks the namespace.
 		for _, name := range []string{"limited", "private", "cors"} {
 			out = append(out, h.revisions(h.site(name))...)

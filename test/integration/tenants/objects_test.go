@@ -88,7 +88,7 @@ var resources = map[string]string{
 	"IngressClass": "classes", "Ingress": "ingresses", "Service": "services", "EndpointSlice": "endpoints", "Secret": "certificates", "Namespace": "terminating",
 	"Gateway": "holdfast.gateways", "ListenerSet": "holdfast.listenersets",
 	"HTTPRoute": "holdfast.httproutes", "GRPCRoute": "holdfast.grpcroutes", "TLSRoute": "holdfast.tlsroutes",
-	"ReferenceGrant": "holdfast.referencegrants",
+	"ReferenceGrant": "holdfast.referencegrants", "ConfigMap": "holdfast.ca-configmaps",
 }
 
 // stateLabel is "waiting" or "held" on the revisions that belong in those fields of render.Kind.

@@ -30,7 +30,7 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status, backendtlspolicies/status]
   verbs: [patch]
-# The controller watches only the ConfigMaps that a BackendTLSPolicy names, and keeps only their key ca.crt.
+# The controller watches only the ConfigMaps that a BackendTLSPolicy or an annotation names, each by its name.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [list, watch]

@@ -22,6 +22,11 @@ rules:
 - apiGroups: [""]
   resources: [namespaces, services, secrets]
   verbs: [list, watch]
+# The controller watches only the ConfigMaps that custom-headers and auth-proxy-set-headers name, each by its name.
+# Without this rule, only the Ingresses with those annotations are closed.
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [list, watch]
 - apiGroups: [""]
   resources: [events]
   verbs: [create]

@@ -20,7 +20,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
-	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/routes/standin"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -35,11 +34,14 @@ type rendering struct {
 	inputs
 	renderer *render.Renderer
 	snapshot render.Snapshot
+	// headerUsers is that of compare.Side.
+	headerUsers sets.Set[model.Object]
 }
 
 func (r *rendering) forComparison() *compare.Side {
 	o := redacted(r.output, r.template)
 	o.HasStandIns = true
+	o.HeaderUsers = r.headerUsers
 	return o
 }
 
@@ -76,7 +78,8 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 		return nil, err
 	}
 
-	objects, err := r.withStandIns(in)
+	headerUsers := sets.New[model.Object]()
+	objects, err := r.withStandIns(in, headerUsers)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +99,9 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &rendering{output: output.Output, StatusReport: output.StatusReport, inputs: in, renderer: renderer, snapshot: snapshot}, nil
+	return &rendering{
+		output: output.Output, StatusReport: output.StatusReport, inputs: in, renderer: renderer, snapshot: snapshot, headerUsers: headerUsers,
+	}, nil
 }
 
 // rendererFor reuses the last renderer if the template is the same, because that has parsed most objects already.
@@ -118,9 +123,9 @@ func (r *run) rendererFor(template *v1alpha1.HAProxyTemplateConfig) (*render.Ren
 }
 
 // withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an object or a setting
-// names gets a stand-in: a generated object that is valid for its uses. So does each ConfigMap with a CA.
-// Without a cluster, missing Services get one too.
-func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
+// names gets a stand-in: a generated object that is valid for its uses. So does each ConfigMap with a CA or headers.
+// Without a cluster, missing Services get one too. It adds the objects that use a ConfigMap with headers to headerUsers.
+func (r *run) withStandIns(in inputs, headerUsers sets.Set[model.Object]) (map[objectID]*object, error) {
 	objects := maps.Clone(in.objects)
 	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
 	options := optionsOf(in.template)
@@ -133,6 +138,12 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 		isGiven := objects[id] != nil && id.GroupVersionKind != configMapKind
 		if name.Name == "" || isGiven || in.isDeleted(id) {
 			continue
+		}
+
+		for _, use := range uses {
+			if use.HasHeaders {
+				headerUsers.Insert(use.User)
+			}
 		}
 
 		key := fmt.Sprintf("%t %#v", name == options.FallbackCertificate, uses)
@@ -154,13 +165,17 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 
 			standIn = secret
 		case id.GroupVersionKind == configMapKind:
-			secret, err := standin.Secret(uses, r.Now)
+			configMap, err := standin.ConfigMap(uses, r.Now)
 			if err != nil {
 				return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
 			}
 
-			standIn = &corev1.ConfigMap{ObjectMeta: secret.ObjectMeta, Data: map[string]string{secrets.CAKey: string(secret.Data[secrets.CAKey])}}
-			r.report.assume("The ConfigMaps that BackendTLSPolicies name exist, and have valid CAs.")
+			standIn = configMap
+			if uses[0].HasHeaders {
+				r.report.assume("The ConfigMaps that annotations name exist, and have valid headers. Their content is not compared with the served headers.")
+			} else {
+				r.report.assume("The ConfigMaps that BackendTLSPolicies name exist, and have valid CAs.")
+			}
 		case r.Cluster == nil:
 			standIn = standin.Service(uses)
 			r.report.assume("The Services that are not in the files exist and are valid.")

@@ -52,8 +52,8 @@ func watchesOf(template *v1alpha1.HAProxyTemplateConfig) (watches []watch) {
 
 func (w watch) isOfSecrets() bool { return w.resource.Group == "" && w.Resources == "secrets" }
 
-// hasStandIns reports whether the watch selects Secrets or CAs, which a dry run does not read.
-func (w watch) hasStandIns() bool { return w.isOfSecrets() || w.name == model.CAWatchName }
+// hasStandIns reports whether the watch selects Secrets or referenced ConfigMaps, which a dry run does not read.
+func (w watch) hasStandIns() bool { return w.isOfSecrets() || w.name == model.ConfigMapWatchName }
 
 func (w watch) hasNamespace(name string) bool {
 	return slices.Contains(w.Namespaces, anyNamespace) || slices.Contains(w.Namespaces, name)
@@ -77,7 +77,7 @@ func (w watch) filter(objects map[objectID]*object, kind string) (selected []*ob
 	byLabel, _ := labels.Parse(w.LabelSelector)
 	byField := fields.ParseSelectorOrDie(w.FieldSelector).Requirements()
 	if w.hasStandIns() {
-		// The dry run uses generated stand-ins for Secrets and CAs. They have no labels, and exist only because something
+		// The dry run uses generated stand-ins for Secrets and ConfigMaps. They have no labels, and exist only because something
 		// references them, so ignore the label selector and the "$referenced" field selector.
 		kind = configMapKind.Kind
 		if w.isOfSecrets() {

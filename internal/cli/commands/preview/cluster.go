@@ -62,16 +62,22 @@ func ReadCluster(ctx context.Context, c *source.Cluster, request *Request) (*Inp
 		return nil, err
 	}
 
-	// 3. Read the referenced Secrets.
-	lookedUp, err := readSecrets(ctx, c, request, routes.Dependencies(in.selectIngresses(request, &options), &options), in)
+	// 3. Read the referenced Secrets and ConfigMaps.
+	dependencies := routes.Dependencies(in.selectIngresses(request, &options), &options)
+	lookedUp, err := readSecrets(ctx, c, request, dependencies, in)
 	if err != nil {
 		return nil, err
 	}
 
-	// 4. An absent Secret or Service is known not to exist only if it was looked for.
+	configMaps, err := readHeaderConfigMaps(ctx, c, request, dependencies, in)
+	if err != nil {
+		return nil, err
+	}
+
+	// 4. An absent object is known not to exist only if it was looked for.
 	in.IsUnknown = func(o model.Object) bool {
-		if o.Kind == "Secret" {
-			return !lookedUp.Has(o)
+		if o.Kind != "Service" {
+			return !lookedUp.Has(o) && !configMaps.Has(o)
 		}
 
 		outOfScope := scope != everywhere && o.Namespace != scope

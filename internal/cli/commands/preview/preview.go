@@ -36,7 +36,7 @@ type Input struct {
 	Secrets    []*corev1.Secret
 	ConfigMaps []*corev1.ConfigMap
 	Workloads  []*Workload
-	// IsUnknown reports whether a Service or Secret that is not listed above may exist anyway.
+	// IsUnknown reports whether a Service, Secret or ConfigMap that is not listed above may exist anyway.
 	IsUnknown func(model.Object) bool
 	// IsFromFiles means that the cluster may have further Ingresses.
 	IsFromFiles bool
@@ -161,6 +161,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	p.checkDisabledSnippets()
 	p.checkCatchAll()
 	p.checkHeaderNames()
+	p.checkAllowedHeaders()
 	p.noteGuards()
 	p.compareHosts()
 	p.compareController()

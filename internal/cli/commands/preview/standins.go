@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/standin"
 )
 
-// withStandIns returns the input of the decision. Each Service and Secret that may exist but is not available gets a
+// withStandIns returns the input of the decision. Each Service, Secret and ConfigMap that may exist but is not available gets a
 // valid stand-in, so that its absence hides no other finding.
 func (p *preview) withStandIns() (*routes.Input, error) {
 	out := &routes.Input{
@@ -37,9 +37,14 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 		out.Secrets = append(out.Secrets, parsed)
 	}
 
+	for _, c := range p.in.ConfigMaps {
+		given.Insert(configMapObject(c))
+		out.Secrets = append(out.Secrets, parseConfigMap(c))
+	}
+
 	// needed has the uses of each object that gets a stand-in. shown has, by kind, those objects that the report counts.
 	needed := map[model.Object][]routes.Dependency{}
-	shown := map[string]sets.Set[model.Object]{"Service": {}, "Secret": {}}
+	shown := map[string]sets.Set[model.Object]{"Service": {}, "Secret": {}, "ConfigMap": {}}
 	for _, d := range routes.Dependencies(p.ingresses, &p.options) {
 		needsStandIn := !given.Has(d.Object) && p.in.IsUnknown != nil && p.in.IsUnknown(d.Object)
 		if !needsStandIn {
@@ -62,10 +67,22 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 	if count := len(shown["Secret"]); count > 0 {
 		p.notChecked("the certificates and passwords of the Secrets that are not in the input (%d); they are assumed to be valid", count)
 	}
+	if count := len(shown["ConfigMap"]); count > 0 {
+		p.notChecked("the headers of the ConfigMaps that are not in the input (%d); they are assumed to be valid", count)
+	}
 
 	for name, uses := range needed {
 		if name.Kind == "Service" {
 			out.Services = append(out.Services, standin.Service(uses))
+			continue
+		}
+		if name.Kind == "ConfigMap" {
+			configMap, err := standin.ConfigMap(uses, p.Now)
+			if err != nil {
+				return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
+			}
+
+			out.Secrets = append(out.Secrets, parseConfigMap(configMap))
 			continue
 		}
 
