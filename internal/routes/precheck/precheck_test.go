@@ -88,6 +88,10 @@ func deploy(t testing.TB, settings string, ingresses ...*networkingv1.Ingress) (
 			in.Services = append(in.Services, standin.Service(all))
 			continue
 		}
+		if name.Kind == "ConfigMap" {
+			in.Secrets = append(in.Secrets, secrets.FromConfigMap(name.Namespace, name.Name, "", map[string]string{"X-A": "b"}))
+			continue
+		}
 
 		secret, err := standin.Secret(all, in.Now)
 		if err != nil {

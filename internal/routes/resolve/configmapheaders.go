@@ -34,16 +34,18 @@ func (r *resolver) customHeaders(m *admit.Member) customHeaders {
 	return customHeaders{edits: edits, isUnusable: err != nil}
 }
 
-// apply must run once the route has its action. It skips an ACME challenge, as the other annotations for traffic do.
-//
-// Without its headers, the route responds with 503, as in ingress-nginx. Unlike 403, that does not count as a protection,
-// so the change log records no weakening if a chart creates the ConfigMap after the Ingress.
-func (c customHeaders) apply(route *model.Route) {
-	switch {
-	case route.Path.Challenge() != "":
-	case c.edits != nil:
+// addTo skips an ACME challenge, as the other annotations for traffic do.
+func (c customHeaders) addTo(route *model.Route) {
+	if c.edits != nil && route.Path.Challenge() == "" {
 		route.Traffic.Headers = c.edits
-	case c.isUnusable && route.Action.Kind != "" && !route.IsClosed():
+	}
+}
+
+// closeIfUnusable makes an open route respond with 503, as in ingress-nginx. Unlike 403, that does not count as a
+// protection, so the change log records no weakening if a chart creates the ConfigMap after the Ingress.
+func (c customHeaders) closeIfUnusable(route *model.Route) {
+	isOpen := route.Action.Kind != "" && !route.IsClosed()
+	if c.isUnusable && isOpen && route.Path.Challenge() == "" {
 		route.Action = model.Action{Kind: model.Close, Status: http.StatusServiceUnavailable, Suspended: true, Revision: route.Access.Revision}
 	}
 }

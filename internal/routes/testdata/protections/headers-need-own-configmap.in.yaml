@@ -23,20 +23,23 @@ metadata: {namespace: other, name: headers}
 data: {X-Token: hunter2}
 ---
 kind: Case
-metadata: {name: the ConfigMap exists}
+name: only another namespace has the ConfigMap
+---
+kind: Case
+name: the ConfigMap exists
 ---
 kind: ConfigMap
 metadata: {namespace: shop, name: headers}
 data: {X-Token: hunter2}
 ---
 kind: Case
-metadata: {name: an empty ConfigMap}
+name: an empty ConfigMap
 ---
 kind: ConfigMap
 metadata: {namespace: shop, name: headers}
 ---
 kind: Case
-metadata: {name: the ConfigMaps of another namespace}
+name: the ConfigMaps of another namespace
 ---
 kind: Ingress
 metadata:
@@ -55,35 +58,35 @@ metadata:
 spec: {rules: [{host: admin.example, http: {paths: [{path: /}]}}]}
 ---
 kind: Case
-metadata: {name: a value with two lines}
+name: a value with two lines
 ---
 kind: ConfigMap
 metadata: {namespace: shop, name: headers}
 data: {X-Token: "hunter2\r\nX-Other: a"}
 ---
 kind: Case
-metadata: {name: a dollar sign is text only in a response}
+name: a dollar sign is text only in a response
 ---
 kind: ConfigMap
 metadata: {namespace: shop, name: headers}
 data: {X-Token: $hunter2}
 ---
 kind: Case
-metadata: {name: the Host header}
+name: the Host header
 ---
 kind: ConfigMap
 metadata: {namespace: shop, name: headers}
 data: {hOST: other.example}
 ---
 kind: Case
-metadata: {name: a ConfigMap with CAs}
+name: a ConfigMap with CAs
 ---
 kind: ConfigMap
 metadata: {namespace: shop, name: headers}
 data: {ca.crt: hunter2, X-Token: hunter2}
 ---
 kind: Case
-metadata: {name: a locked authentication takes no headers}
+name: a locked authentication takes no headers
 ---
 kind: Options
 defaults: {annotations: {auth-url: 'https://login.example/check'}, locked: [auth-url]}
