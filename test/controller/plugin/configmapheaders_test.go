@@ -34,6 +34,10 @@ func setToken(s *Tenants, token string) {
 	s.PutYAML("ConfigMap", "shop/headers", "data: {X-Token: "+token+"}")
 }
 
+func sendsToken(token string) func(Files) bool {
+	return func(f Files) bool { return strings.Contains(fmt.Sprint(f), `"X-Token":"`+token) }
+}
+
 func TestHeaderConfigMap_MayFollowItsIngress(t *testing.T) {
 	effort.SkipIfShort(t)
 	RunTenants(t, func(_ *testing.T, s *Tenants) {
@@ -66,14 +70,14 @@ func TestHeaderConfigMap_SurvivesRestartAndRollback(t *testing.T) {
 			s.KeepUp("shop")
 			s.Restart()
 			setToken(s, "hunter3")
-			s.ExpectText(Promptly, "hunter3")
+			s.Within(Promptly, "the token is rotated", sendsToken("hunter3"))
 		}, func() {})
-		s.ExpectText(0, "hunter2")
+		s.Within(0, "the earlier token is sent again", sendsToken("hunter2"))
 		s.ExpectNewPodStarts()
 		ExpectPreview(t, s.PreviewResume(), "The ConfigMaps that annotations name exist", "!shop/web", "!hunter")
 
 		s.Resume()
-		s.ExpectText(0, "hunter3")
+		s.Within(0, "the token is rotated again", sendsToken("hunter3"))
 		if s.StoresAsBase("hunter") {
 			t.Error("the stored inputs have a header's value")
 		}
