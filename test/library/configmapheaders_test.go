@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 func configMapYAML(name string, data map[string]string) string {
@@ -60,7 +62,15 @@ func TestIngressLibrary_HeadersFromConfigMapsMatchNginx(t *testing.T) {
 		configMapYAML("locked", map[string]string{"X-Locked": "tenant"})
 	p := startAuthPod(t)
 	p.edit = withSetting("defaults: {responseHeaders: {X-Locked: fleet}, locked: [responseHeaders]}")
-	p.deploy(site + configMapYAML("custom", custom) + configMapYAML("login", forLogin))
+	out := p.render(site + configMapYAML("custom", custom) + configMapYAML("login", forLogin))
+	p.Deploy(out.Output)
+
+	for id, want := range map[string]views.RouteState{"shop/login": views.RouteServed, "shop/missing": views.RouteUnavailable} {
+		view := settledView(t, out, id)
+		if text, _ := json.Marshal(view); view.State != want || strings.Contains(string(text), "Bearer") {
+			t.Errorf("%s: want the state %s and no header's value, got %s", id, want, text)
+		}
+	}
 
 	proxies := nginxComparison{
 		nginxPort: nginxPort, haproxy: fmt.Sprint("127.0.0.1:", p.port), ignoreBody: true,

@@ -35,7 +35,7 @@ func setToken(s *Tenants, token string) {
 }
 
 func sendsToken(token string) func(Files) bool {
-	return func(f Files) bool { return strings.Contains(fmt.Sprint(f), `"X-Token":"`+token) }
+	return func(f Files) bool { return strings.Contains(fmt.Sprintf("%s", f), `"X-Token":"`+token) }
 }
 
 func TestHeaderConfigMap_MayFollowItsIngress(t *testing.T) {
@@ -87,18 +87,28 @@ func TestHeaderConfigMap_SurvivesRestartAndRollback(t *testing.T) {
 func TestHeaderConfigMap_WithoutPermissionClosesOnlyItsUsers(t *testing.T) {
 	effort.SkipIfShort(t)
 	RunGateways(t, func(_ *testing.T, s *Tenants) {
-		s.AddSites("news")
-		annotateSite(s, "news", withCustomHeaders)
-		s.PutYAML("ConfigMap", "news/headers", "data: {X-A: b}")
+		users := []string{"news", "mail", "chat", "docs", "maps"}
+		s.AddSites(users...)
+		for _, site := range users {
+			annotateSite(s, site, withCustomHeaders)
+			s.PutYAML("ConfigMap", site+"/headers", "data: {X-A: b}")
+		}
+
 		forbidden := apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("denied"))
 		s.FailRequests(forbidden, func(c fakeapi.Call) bool { return c.Resource == "configmaps" })
 		s.Restart()
-		s.ExpectDown(0, "news")
+		s.ExpectDown(0, users...)
 		s.ExpectUnblocked("wiki")
 
 		s.Server.Hooks(fakeapi.Hooks{})
-		s.ExpectUp(2*time.Minute, "news")
+		s.ExpectUp(2*time.Minute, users...)
 		s.ExpectCondition(v1alpha1.ConditionValidated, "True")
+
+		// A new leader is not blocked either, although most of the served routes close.
+		s.FailRequests(forbidden, func(c fakeapi.Call) bool { return c.Resource == "configmaps" })
+		s.Restart()
+		s.ExpectDown(0, users...)
+		s.ExpectUnblocked("jobs")
 	})
 }
 
