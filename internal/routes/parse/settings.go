@@ -27,6 +27,7 @@ type settings struct {
 	cors      cors
 	delivery  delivery
 	redirects redirects
+	aliases   string // the value of server-alias
 	rewrite   rewrite
 	snippets  snippets
 	standby   string // the Service in the default-backend annotation
@@ -52,6 +53,7 @@ var implementedAnnotations = slices.Concat(
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
 	into(customHeadersAnnotations, func(s *settings) *string { return &s.customHeaders }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
+	into(serverAliasAnnotations, func(s *settings) *string { return &s.aliases }),
 	into(splitAnnotations, func(s *settings) *string { return &s.standby }),
 )
 

@@ -152,10 +152,18 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "taken host", edit: ingress("web/new taken.example.org/a"), want: KindTaken, text: "another namespace"},
 		{name: "shared host", settings: "tenants: {sharedHosts: [taken.example.org]}", edit: ingress("web/new taken.example.org/a")},
 		{name: "assigned host", settings: "tenants: {hostOwners: {new.example.org: rival}}", edit: ingress("web/new new.example.org/"), want: KindTaken},
+		{name: "free alias", edit: ingress(shop, "server-alias=shop.example.net"), old: served},
+		{name: "taken alias", edit: ingress(shop, "server-alias=taken.example.org"), old: served, want: KindDiffers, text: "another namespace"},
 		{name: "below a wildcard", edit: ingress("web/new a.wild.example.org/"), want: KindTaken},
 		{name: "above a host", edit: ingress("web/new *.deep.example.org/"), want: KindTaken},
 		{name: "no host", edit: ingress("web/new /"), want: KindClosed},
 		{name: "allowed without a host", settings: "tenants: {hostlessNamespaces: [web]}", edit: ingress("web/new /")},
+		{name: "passthrough", settings: "tenants: {passthroughNamespaces: [web]}", edit: ingress(shop, "ssl-passthrough=true")},
+		{name: "passthrough without the root", settings: "tenants: {passthroughNamespaces: [web]}", edit: ingress(shop+"a", "ssl-passthrough=true")},
+		{
+			name: "passthrough with a password", settings: "tenants: {passthroughNamespaces: [web]}",
+			edit: ingress(shop, "ssl-passthrough=true", "auth-type=basic", "auth-secret=users"), want: KindDiffers, text: "terminates TLS",
+		},
 		{name: "too many routes", settings: "limits: {namespaces: {web: {routes: 1}}}", edit: ingress(shop + " shop.example.org/a"), old: served, want: KindHeld},
 		{name: "auth-url of a foreign Service", edit: ingress(shop, "auth-url=http://sso.login.svc/"), old: served, want: KindClosed, text: "authURLs"},
 		{name: "auth-url of an external server", edit: ingress(shop, "auth-url=https://login.example.net/"), want: KindClosed},
@@ -228,6 +236,10 @@ func TestCheck_NoOrderOfWorkingSiteWarns(t *testing.T) {
 		}},
 		"wildcard, redirect and challenge": {site: []*networkingv1.Ingress{
 			ingress(main, "from-to-www-redirect=true"), ingress("web/all *.example.org/"), ingress("web/solver shop.example.org/.well-known/acme-challenge/token"),
+		}},
+		"alias and its challenge": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org tls:tls:shop.example.net", "server-alias=shop.example.net"),
+			ingress("web/solver shop.example.net/.well-known/acme-challenge/token"),
 		}},
 		"the fleet's defaults": {
 			settings: "tls: {defaultCertificate: {name: default}}, defaults: {annotations: {auth-url: 'http://login.sso.svc/'}}",
