@@ -59,9 +59,9 @@ func TestIngressLibrary_HeadersFromConfigMapsMatchNginx(t *testing.T) {
 		annotatedYAML("/custom", "custom-headers: shop/custom", `configuration-snippet: 'more_set_headers "X-Frame-Options: snippet";'`) +
 		annotatedYAML("/missing", "custom-headers: shop/missing") + annotatedYAML("/locked", "custom-headers: locked") +
 		annotatedYAML("/login", "custom-headers: custom", "auth-url: 'http://login/check'", "auth-proxy-set-headers: shop/login", "auth-response-headers: X-Seen") +
-		configMapYAML("locked", map[string]string{"X-Locked": "tenant"})
+		configMapYAML("locked", map[string]string{"X-Locked": "tenant", "Access-Control-Allow-Origin": "https://tenant.example"})
 	p := startAuthPod(t)
-	p.edit = withSetting("defaults: {responseHeaders: {X-Locked: fleet}, locked: [responseHeaders]}")
+	p.edit = withSetting("defaults: {responseHeaders: {X-Locked: fleet}, annotations: {enable-cors: 'false'}, locked: [responseHeaders, enable-cors]}")
 	out := p.render(site + configMapYAML("custom", custom) + configMapYAML("login", forLogin))
 	p.Deploy(out.Output)
 

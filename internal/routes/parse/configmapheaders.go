@@ -138,7 +138,7 @@ func forEachHeader(configMap model.Object, data map[string]string, add func(name
 }
 
 // With returns the header edits of the routes, given the data of the ConfigMap. Each entry acts like more_set_headers
-// after the snippets, except that its value has no variables.
+// after the snippets, except that its value has no variables. The result is a copy, or nil if the ConfigMap is empty.
 func (c *CustomHeaders) With(data map[string]string) (*model.Headers, error) {
 	var replaced headerList
 	err := forEachHeader(c.ConfigMap, data, func(name, value string) error {
@@ -148,7 +148,7 @@ func (c *CustomHeaders) With(data map[string]string) (*model.Headers, error) {
 		return nil
 	})
 	if err != nil || len(replaced) == 0 {
-		return c.ofSnippets, err
+		return nil, err
 	}
 
 	out := ptr.Deref(c.ofSnippets, model.Headers{})

@@ -2,6 +2,7 @@ package resolve
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -30,8 +31,14 @@ func (r *resolver) customHeaders(m *admit.Member) customHeaders {
 	if err != nil {
 		r.problems.Report(m.At(parse.AnnotationsField), model.ReasonAnnotationInvalid,
 			"requests get 503 because %v", parse.CustomHeadersError(model.DependentError(err)))
+		return customHeaders{isUnusable: true}
 	}
-	return customHeaders{edits: edits, isUnusable: err != nil}
+
+	if overruled := r.Options.Defaults.BindHeaders(edits); len(overruled) > 0 {
+		r.problems.Report(m.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
+			"the fleet's locked defaults apply instead of these headers of %s: %s; remove them", m.CustomHeaders.ConfigMap, strings.Join(overruled, ", "))
+	}
+	return customHeaders{edits: edits}
 }
 
 // addTo skips an ACME challenge, as the other annotations for traffic do.

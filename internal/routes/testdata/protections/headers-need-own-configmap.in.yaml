@@ -101,3 +101,13 @@ spec: {rules: [{host: admin.example, http: {paths: [{path: /}]}}]}
 kind: ConfigMap
 metadata: {namespace: shop, name: headers}
 data: {X-Token: hunter2}
+---
+kind: Case
+name: a locked default replaces a header
+---
+kind: Options
+defaults: {annotations: {enable-cors: 'false'}, locked: [enable-cors]}
+---
+kind: ConfigMap
+metadata: {namespace: shop, name: headers}
+data: {Access-Control-Allow-Origin: '*'}
