@@ -52,7 +52,7 @@ func (r Route) IsSuspended() bool {
 // IsClosedByFault reports whether the route is closed until someone corrects an object. See model.Action.Status.
 func (r Route) IsClosedByFault() bool {
 	isInvalidRule := r.Object().Kind != model.KindIngress && !r.hasFlag("403")
-	return r.Backend == ClosedBackend && (r.flags == "" || isInvalidRule || r.AwaitsBackend())
+	return r.Backend == ClosedBackend && (!r.hasStatus() || isInvalidRule || r.AwaitsBackend())
 }
 
 // AwaitsBackend reports whether the route is suspended until its Service or its ConfigMap of response headers exists, or
