@@ -119,6 +119,7 @@ func (m *meter) addAnnotations(d *Declaration) {
 	const escapedBytes = 7
 	idBytes := len(d.Namespace) + len(d.RowName())
 	m.routeValueBytes = fixedBytes + len(d.Namespace) + 3*idBytes
+	m.addHeaderConfigMaps(d)
 	declared, _ := withDirectives(d.Meta.Annotations)
 	for key, value := range declared {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {

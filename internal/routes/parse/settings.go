@@ -34,6 +34,9 @@ type settings struct {
 	standby   string // the Service in the default-backend annotation
 
 	customErrors customErrors
+
+	// customHeaders is the value of the annotation custom-headers.
+	customHeaders string
 }
 
 var implementedAnnotations = slices.Concat(
@@ -50,6 +53,7 @@ var implementedAnnotations = slices.Concat(
 	into(customErrorsAnnotations, func(s *settings) *customErrors { return &s.customErrors }),
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
+	into(customHeadersAnnotations, func(s *settings) *string { return &s.customHeaders }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
 	into(serverAliasAnnotations, func(s *settings) *string { return &s.aliases }),
 	into(splitAnnotations, func(s *settings) *string { return &s.standby }),

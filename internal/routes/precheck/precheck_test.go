@@ -88,6 +88,10 @@ func deploy(t testing.TB, settings string, ingresses ...*networkingv1.Ingress) (
 			in.Services = append(in.Services, standin.Service(all))
 			continue
 		}
+		if name.Kind == "ConfigMap" {
+			in.Secrets = append(in.Secrets, secrets.FromConfigMap(name.Namespace, name.Name, "", map[string]string{"X-A": "b"}))
+			continue
+		}
 
 		secret, err := standin.Secret(all, in.Now)
 		if err != nil {
@@ -229,6 +233,9 @@ func TestCheck_NoOrderOfWorkingSiteWarns(t *testing.T) {
 		}},
 		"one Secret for passwords and a CA": {site: []*networkingv1.Ingress{
 			ingress(main+" tls:tls:shop.example.org", "auth-type=basic", "auth-secret=both", "auth-tls-secret=web/both"), ingress("web/api shop.example.org/api"),
+		}},
+		"headers from ConfigMaps": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org", "custom-headers=web/headers", "auth-url=http://login/", "auth-proxy-set-headers=login"),
 		}},
 		"wildcard, redirect and challenge": {site: []*networkingv1.Ingress{
 			ingress(main, "from-to-www-redirect=true"), ingress("web/all *.example.org/"), ingress("web/solver shop.example.org/.well-known/acme-challenge/token"),

@@ -35,7 +35,7 @@ type Input struct {
 	Secrets    []*corev1.Secret
 	ConfigMaps []*corev1.ConfigMap
 	Workloads  []*Workload
-	// IsUnknown reports whether a Service or Secret that is not listed above may exist anyway.
+	// IsUnknown reports whether a Service, Secret or ConfigMap that is not listed above may exist anyway.
 	IsUnknown func(model.Object) bool
 	// IsFromFiles means that the cluster may have further Ingresses.
 	IsFromFiles bool
@@ -197,6 +197,7 @@ func predict(in *Input, request Request) (*preview, error) {
 	p.checkDisabledSnippets()
 	p.checkCatchAll()
 	p.checkHeaderNames()
+	p.checkAllowedHeaders()
 	p.checkOpenTracing()
 	p.noteGuards()
 	p.compareOwners()
