@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,6 +13,9 @@ import (
 
 // Marker starts the comment that holds a backend's Reference. Templates cannot print it.
 const Marker = plan.ServiceMarker
+
+// Markers also has the marker for servers with a client certificate. Templates cannot print that either.
+var Markers = []string{Marker, plan.MutualTLSMarker}
 
 // commentPrefix precedes each of a backend's comments in the configuration.
 const commentPrefix = "    # "
@@ -28,13 +32,23 @@ type Reference struct {
 
 // Comment returns the entry for the backend's comments, such as "holdfast:service web/shop:http limit=3000 proto h2".
 func (r Reference) Comment() string {
-	return strings.TrimSpace(fmt.Sprintf("%s %s limit=%d %s", Marker, r.Key, r.Limit, r.Settings))
+	return strings.TrimSpace(fmt.Sprintf("%s %s limit=%d %s", r.marker(), r.Key, r.Limit, r.Settings))
+}
+
+// HasClientCertificate reports whether the servers present a certificate.
+func (r Reference) HasClientCertificate() bool { return plan.ClientCertificateIn(r.Settings) != "" }
+
+func (r Reference) marker() string {
+	if r.HasClientCertificate() {
+		return plan.MutualTLSMarker
+	}
+	return Marker
 }
 
 // ParseComment is the inverse of Reference.Comment. Its errors do not quote the comment.
 func ParseComment(comment string) (Reference, error) {
 	words := strings.Fields(comment)
-	if len(words) < 3 || words[0] != Marker {
+	if len(words) < 3 || !slices.Contains(Markers, words[0]) {
 		return Reference{}, errors.New("expected " + Marker + " NAMESPACE/SERVICE:PORT limit=NUMBER")
 	}
 
@@ -58,7 +72,7 @@ func ParseComment(comment string) (Reference, error) {
 
 // HasReferences reports whether any backend of a configuration names a Service port.
 func HasReferences(config []byte) bool {
-	return bytes.Contains(config, []byte("\n"+commentPrefix+Marker))
+	return slices.ContainsFunc(Markers, func(marker string) bool { return bytes.Contains(config, []byte("\n"+commentPrefix+marker)) })
 }
 
 // References returns the references of a configuration, by backend name. It fails if one is malformed or misplaced.
@@ -80,7 +94,7 @@ func Scan(config []byte, visit func(backend string, r Reference, end int)) error
 			backend = declaredBackend(line)
 			continue
 		}
-		if !bytes.HasPrefix(comment, []byte(Marker)) {
+		if !plan.IsServiceComment(line) {
 			continue
 		}
 		if backend == "" || !bytes.HasSuffix(line, []byte("\n")) {

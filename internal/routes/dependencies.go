@@ -158,6 +158,10 @@ func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Depe
 		out = append(out, passwordsOf(decl.Object, a))
 	}
 
+	if t := decl.BackendTLS; t != nil {
+		out = append(out, Dependency{User: decl.Object, Object: t.Secret})
+	}
+
 	if a := decl.Client; a != nil && options.MayUseCA(decl.Namespace, a.CA) {
 		out = append(out, Dependency{User: decl.Object, Object: a.CA})
 	}

@@ -96,6 +96,11 @@ func newIndex(o *Side, withoutSecrets bool) *index {
 	}
 
 	x.splitConfiguration()
+	for backend, text := range x.backends {
+		if file := plan.ClientCertificateIn(strings.ReplaceAll(text, "\n", " ")); file != "" {
+			x.users[file] = x.users[file].Union(x.users[backend])
+		}
+	}
 	return x
 }
 
@@ -206,6 +211,7 @@ func readCertificate(line syntax.CRTListLine, withoutSecrets bool) (rows.Value, 
 
 // SecretOf returns "Secret shop/tls" for the library's file ssl/shop_tls.pem.
 func SecretOf(file string) string {
+	file = strings.TrimPrefix(file, plan.ClientCertificatePrefix)
 	stem := secretDigest.ReplaceAllString(strings.TrimSuffix(path.Base(file), path.Ext(file)), "")
 	if namespace, name, found := strings.Cut(stem, "_"); found && namespace != "" {
 		return "Secret " + namespace + "/" + name
@@ -222,7 +228,7 @@ func (x *index) splitConfiguration() {
 	backend := ""
 	for line := range strings.Lines(x.texts[plan.ConfigPath]) {
 		text := strings.TrimSpace(line)
-		if text == "" || (text[0] == '#' && !strings.HasPrefix(text, serviceComment)) {
+		if text == "" || (text[0] == '#' && !plan.IsServiceComment([]byte(line))) {
 			continue
 		}
 		if sectionStart.MatchString(line) {

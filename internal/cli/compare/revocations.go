@@ -74,11 +74,10 @@ func (c *Comparison) ReplacesCredential(file string) bool {
 // ReplacedVerifications returns the objects whose backends the second output verifies with CAs or a hostname that the first
 // one has replaced, or has lost so that the route is closed. It omits the backends that the first one does not verify or have.
 func (c *Comparison) ReplacedVerifications() []model.Object {
-	withoutID := func(backend string) string { return strings.TrimSuffix(backend, rows.VerificationID(backend)) }
-	verified := sets.New[string]()
+	verifications := map[string][]string{} // by rows.WithoutServerTLS
 	for backend := range c.from.backends {
-		if rows.IsVerified(backend) {
-			verified.Insert(withoutID(backend))
+		if name := rows.WithoutServerTLS(backend); rows.IsVerified(backend) {
+			verifications[name] = append(verifications[name], rows.VerificationID(backend))
 		}
 	}
 
@@ -86,10 +85,11 @@ func (c *Comparison) ReplacedVerifications() []model.Object {
 	found := sets.New[model.Object]()
 	for _, r := range c.to.Routes {
 		backend := r.Row.Backend
-		if !rows.IsVerified(backend) || c.from.backends[backend] != "" {
+		running := verifications[rows.WithoutServerTLS(backend)]
+		if !rows.IsVerified(backend) || slices.Contains(running, rows.VerificationID(backend)) {
 			continue
 		}
-		if verified.Has(withoutID(backend)) || hasProblem(outcomes[r.Object], model.ReasonBackendTLSInvalid) {
+		if len(running) > 0 || hasProblem(outcomes[r.Object], model.ReasonBackendTLSInvalid) {
 			found.Insert(r.Object)
 		}
 	}

@@ -170,6 +170,9 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 		if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil {
 			verdict.Rejected = c.findRejectedBackendCAs(ctx, output)
 		}
+		if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil {
+			verdict.Rejected = c.findRejectedClientCertificates(ctx, output)
+		}
 		return verdict, err
 	}
 	if priority == Standby {

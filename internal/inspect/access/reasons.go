@@ -3,9 +3,11 @@ package access
 import (
 	"slices"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// BackendVerificationChanged is the Weakening.Reason for another CA or hostname in a BackendTLSPolicy.
+// BackendVerificationChanged is the Weakening.Reason for another CA or hostname with which pods are verified.
 const BackendVerificationChanged = "BackendVerificationChanged"
 
 // The other values of Weakening.Reason. docs/concepts/access.md explains them.
@@ -33,6 +35,12 @@ var changesByReason = map[string]string{
 	BackendVerificationChanged: "with another CA or hostname in its BackendTLSPolicy",
 }
 
+// ingressChangesByReason replaces those texts for an Ingress.
+var ingressChangesByReason = map[string]string{
+	verificationRemoved:        "without proxy-ssl-verify",
+	BackendVerificationChanged: "with another CA or proxy-ssl-name",
+}
+
 // AfterText returns the new access. If that alone would not show the difference, it adds what has changed, as in
 // "Authenticated (ExternalAuth), with another auth-url". It names settings, but never their values.
 func (w Weakening) AfterText() string {
@@ -40,6 +48,8 @@ func (w Weakening) AfterText() string {
 	if w.Before.String() == w.After.String() {
 		if w.Reason == authenticationChanged {
 			parts = append(parts, w.Before.describeCredentialsOf(w.After))
+		} else if change := ingressChangesByReason[w.Reason]; change != "" && w.Before.Kind == model.KindIngress {
+			parts = append(parts, change)
 		} else if change := changesByReason[w.Reason]; change != "" {
 			parts = append(parts, change)
 		}

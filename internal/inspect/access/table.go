@@ -41,7 +41,7 @@ type possibleRoute struct {
 	when    rows.Conditions
 	// redirectsToHTTPS means that the request uses HTTP, and gets that redirect instead of Access.
 	redirectsToHTTPS bool
-	// verification is set only for the routes of a table.
+	// verification is empty for an Ingress's route that is neither verified nor suspended.
 	verification verification
 	*Access
 }
@@ -162,13 +162,21 @@ func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute
 		}
 		if possible, certain := row.Match(decoded); possible {
 			// A row without a value keeps the literal route.
-			found = append(found, possibleRoute{pattern: row.Key, Access: t.access(s, t.unlessRefused(s, path, cmp.Or(row.Value, literal)))})
+			found = append(found, ingressRoute(row.Key, t.access(s, t.unlessRefused(s, path, cmp.Or(row.Value, literal)))))
 			if certain {
 				return found
 			}
 		}
 	}
-	return append(found, possibleRoute{Access: t.access(s, t.unlessRefused(s, path, literal))})
+	return append(found, ingressRoute("", t.access(s, t.unlessRefused(s, path, literal))))
+}
+
+func ingressRoute(pattern string, a *Access) possibleRoute {
+	r := possibleRoute{pattern: pattern, Access: a}
+	if a.verificationID != "" || a.suspended {
+		r.verification = verification{}.with(a)
+	}
+	return r
 }
 
 // literalRoute returns the route that applies if no expression matches.
@@ -222,6 +230,7 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 			}
 		}
 	}
-	return t.access(s, s.Fallback).isProtected() ||
+	fallback := t.access(s, s.Fallback)
+	return fallback.isProtected() || fallback.verificationID != "" ||
 		slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return isProtected(row.Value) })
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// verification describes the backends among which one match of a Gateway's route divides its requests.
+// verification describes the backends among which one match of a route divides its requests.
 type verification struct {
 	// verified has the rows.VerificationID of each Service port that is verified. unverified has the other Service ports.
 	verified   map[string]string

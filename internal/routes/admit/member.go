@@ -126,7 +126,8 @@ func changesProtection(before, after *parse.Declaration) bool {
 
 	// Refusals is a digest of the snippets, and is empty unless they deny some paths.
 	changesRefusals := after.Refusals != "" && after.Refusals != before.Refusals
-	return changesAddressRules || changesAuthentication || changesRefusals
+	changesBackendChecks := isAddedOrChanged(before.BackendChecks(), after.BackendChecks())
+	return changesAddressRules || changesAuthentication || changesRefusals || changesBackendChecks
 }
 
 // isAddedOrChanged reports whether a protection was added or changed. Its removal does not count.

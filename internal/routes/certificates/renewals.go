@@ -11,8 +11,7 @@ import (
 
 // reportKept records that host keeps an earlier certificate. A Secret gets one message, for its first such host.
 // If the choice depends on the time, reportKept also schedules a render for when it can change.
-func (d *chooser) reportKept(c choice, host string) {
-	r := &d.result
+func (r *Result) reportKept(c choice, host string, now time.Time) {
 	current := c.secret.Pair
 	var cause string
 	switch {
@@ -20,7 +19,7 @@ func (d *chooser) reportKept(c choice, host string) {
 		cause = c.secret.InvalidReason
 	case !suits(current, host):
 		cause = "has a certificate that is not valid for host " + host
-	case d.Now.Before(current.NotBefore):
+	case now.Before(current.NotBefore):
 		cause = "has a certificate that is not valid before " + current.NotBefore.UTC().Format(time.RFC3339)
 		r.renderAgainBy(current.NotBefore)
 		r.renderAgainBy(c.pair.NotAfter.Add(time.Second))
@@ -86,6 +85,10 @@ func (c choice) isOutdated(held map[model.Object]*secrets.Secret) bool {
 // reportHeldRenewal reports that an earlier certificate is still served. The message stays true after that certificate
 // expires, because there might be no render to update it. source is the Secret, or a description of it.
 func (d *chooser) reportHeldRenewal(subject model.Origin, source any, served *secrets.KeyPair) {
-	d.report(subject, model.ReasonRenewalHeld, "the newest content of %s is not in use; an earlier certificate with the expiry time %s is still served",
-		source, served.NotAfter.UTC().Format(time.RFC3339))
+	d.problems.Add(heldRenewal(subject, source, served))
+}
+
+func heldRenewal(subject model.Origin, source any, served *secrets.KeyPair) model.Problem {
+	return model.NewProblem(subject, model.ReasonRenewalHeld, "the newest content of %s is not in use; an earlier certificate with the expiry time %s is still served",
+		source, served.NotAfter.UTC().Format(time.RFC3339)).AsDifference()
 }

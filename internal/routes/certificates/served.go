@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // ByName has the certificates of an output, by TLS name. A name keeps its certificate in the next output
@@ -27,6 +28,8 @@ type servedCertificates struct {
 	byHost map[string][]*certificateFile
 	// defaultCert may be nil.
 	defaultCert *certificateFile
+	// clients has the certificates that backends present, by path.
+	clients map[string]*certificateFile
 }
 
 // certificateFile is one file of an output.
@@ -44,7 +47,7 @@ type certificateFile struct {
 // Of returns the certificates that the template function "ingress" added to an output. pathsByName has the output's
 // certificate files for each TLS name.
 func Of(o *checkpoint.Output, pathsByName map[string][]string) ByName {
-	served := &servedCertificates{byHost: map[string][]*certificateFile{}}
+	served := &servedCertificates{byHost: map[string][]*certificateFile{}, clients: map[string]*certificateFile{}}
 
 	// The copies of a certificate for different client CAs count as one file.
 	baseNameOf := func(file string) string { return secrets.TrustSuffix.ReplaceAllString(path.Base(file), ".pem") }
@@ -63,6 +66,9 @@ func Of(o *checkpoint.Output, pathsByName map[string][]string) ByName {
 		}
 		if name == defaultFile {
 			served.defaultCert = byName[name]
+		}
+		if plan.IsClientCertificate(a.RuntimePath) {
+			served.clients[a.RuntimePath] = byName[name]
 		}
 	}
 
@@ -117,7 +123,8 @@ func fileSuffix(content []byte) string { return "_" + model.Digest(string(conten
 func (s ByName) Equal(other ByName) bool {
 	a := s.orEmpty()
 	b := other.orEmpty()
-	return a.defaultCert.equal(b.defaultCert) && maps.EqualFunc(a.byHost, b.byHost, sameFiles)
+	return a.defaultCert.equal(b.defaultCert) && maps.EqualFunc(a.byHost, b.byHost, sameFiles) &&
+		maps.EqualFunc(a.clients, b.clients, (*certificateFile).equal)
 }
 
 func sameFiles(a, b []*certificateFile) bool {

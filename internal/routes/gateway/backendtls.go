@@ -16,9 +16,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
 
-// maxNamespaceCABytes bounds the different CA files of one namespace, even if it has no limit of routes.
-const maxNamespaceCABytes = 1 << 20
-
 // BackendTLS decides which BackendTLSPolicy applies to each port of a Service, and whether it can be enforced.
 //
 // A policy can name only the Services, ConfigMaps and Secrets of its own namespace, and its status quotes none of their
@@ -52,8 +49,6 @@ type BackendTLS struct {
 	services map[model.Object][]*corev1.Service
 	// mistyped has, by Service, a policy whose sectionName names none of its ports.
 	mistyped map[model.Object]*tlsPolicy
-	// files has the CA files of each namespace, by path.
-	files map[string]map[string][]byte
 }
 
 // tlsPolicy is the state of one BackendTLSPolicy. It has the held revision if there is one.
@@ -72,7 +67,7 @@ type tlsPolicy struct {
 func (g *Graph) BackendTLS(index *secrets.Index) *BackendTLS {
 	b := &BackendTLS{
 		graph: g, policies: g.tlsPolicies(), winners: map[servicePort]*tlsPolicy{}, services: map[model.Object][]*corev1.Service{},
-		mistyped: map[model.Object]*tlsPolicy{}, files: map[string]map[string][]byte{},
+		mistyped: map[model.Object]*tlsPolicy{},
 	}
 	if len(b.policies) == 0 {
 		return b
@@ -161,11 +156,7 @@ func (b *BackendTLS) evaluate(p *tlsPolicy, index *secrets.Index) {
 
 	verification := &model.Verification{Hostname: string(p.Spec.Validation.Hostname), CAFile: model.SystemCAs}
 	if len(cas) > 0 {
-		verification.CAFile = secrets.BackendCAPath(cas)
-		verification.CAs, err = b.addFile(p.Namespace, verification.CAFile, cas)
-	}
-	if err == nil && index.IsRejected(verification.CAs) {
-		err = model.Errorf("HAProxy rejects a certificate in %s of %s; issue the CAs again", secrets.CAKey, caRefsField)
+		verification, err = index.Verification(p.Namespace, caRefsField, verification.Hostname, cas)
 	}
 	if err != nil {
 		p.refuseCAs(v1.BackendTLSPolicyReasonInvalidCACertificateRef, err)
@@ -173,43 +164,6 @@ func (b *BackendTLS) evaluate(p *tlsPolicy, index *secrets.Index) {
 	}
 
 	p.verification = verification
-}
-
-// addFile returns the content of a CA file, and counts it once toward the limit of a namespace.
-func (b *BackendTLS) addFile(namespace, path string, cas []*secrets.BackendCA) ([]byte, error) {
-	if b.files[namespace] == nil {
-		b.files[namespace] = map[string][]byte{}
-	}
-	if content := b.files[namespace][path]; content != nil {
-		return content, nil
-	}
-
-	var count, size, used int
-	for _, ca := range cas {
-		count += ca.Count
-		size += len(ca.PEM)
-	}
-	for _, content := range b.files[namespace] {
-		used += len(content)
-	}
-
-	const fix = "remove the CAs that the backends do not use"
-	switch {
-	case count > secrets.MaxBackendCAs:
-		return nil, model.Errorf("%s has more than %d certificates; "+fix, caRefsField, secrets.MaxBackendCAs)
-	case size > secrets.MaxBackendCABytes:
-		return nil, model.Errorf("the CAs of %s have more than %d bytes; "+fix, caRefsField, secrets.MaxBackendCABytes)
-	case used+size > maxNamespaceCABytes:
-		return nil, model.Errorf("with %s, the CAs of the namespace's policies have more than %d bytes; "+fix, caRefsField, maxNamespaceCABytes)
-	}
-
-	content := slices.Clip(cas[0].PEM) // the usual single CA needs no copy
-	for _, ca := range cas[1:] {
-		content = append(content, ca.PEM...)
-	}
-
-	b.files[namespace][path] = content
-	return content, nil
 }
 
 // waives reports whether a Service exists, and all its revisions list a policy as ignored.

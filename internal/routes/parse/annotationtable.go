@@ -105,7 +105,7 @@ type annotationGroup struct {
 	// restrictsAccess marks an implemented annotation that is unsupported on a Service, where it
 	// has no effect. The other implemented annotations are ignored there.
 	restrictsAccess bool
-	// onlyIf limits an ignorable annotation to some uses. All others are unsupported. i is nil
+	// onlyIf limits an ignorable or implemented annotation to some uses. All others are unsupported. i is nil
 	// for the annotations of a Service.
 	onlyIf func(value string, i *networkingv1.Ingress) bool
 	// harmlessIf selects the uses of a noticeable annotation that are ignorable.
@@ -128,8 +128,8 @@ var annotationTable = slices.Concat(implementedAnnotations, ignorableAnnotations
 
 var unsupportedAnnotations = []annotationGroup{
 	{
-		support: unsupported, description: "Web application firewalls, TLS policies, client certificates toward pods, and headers from a ConfigMap.",
-		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers proxy-ssl-secret custom-headers auth-proxy-set-headers"),
+		support: unsupported, description: "Web application firewalls, TLS policies, and headers from a ConfigMap.",
+		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers custom-headers auth-proxy-set-headers"),
 	},
 	{
 		support: unsupported, description: "Authentication, including external authentication and client certificates.",

@@ -60,16 +60,21 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 	}
 
 	waived := splitList(source.Annotations[AnnotationWaiver])
-	var refused, notApplied []string
+	var refused, notApplied, ignored []string
 	for _, key := range slices.Sorted(maps.Keys(source.Annotations)) {
 		if !isImplemented(key) || isPortable(d.Kind, key) || slices.Contains(waived, key) {
 			continue
 		}
 
 		delete(source.Annotations, key)
-		if d.Kind == model.KindTLSRoute && !affectsAccess(key) {
+		switch {
+		case isBackendTLS(key) && securesBackend(key, d.Meta.Annotations[key]):
+			refused = append(refused, key)
+		case isBackendTLS(key):
+			ignored = append(ignored, key)
+		case d.Kind == model.KindTLSRoute && !affectsAccess(key):
 			notApplied = append(notApplied, key)
-		} else {
+		default:
 			refused = append(refused, key)
 		}
 	}
@@ -77,6 +82,9 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 	p := parser{out: d, hasTLS: func(string) bool { return false }}
 	p.parseWithDefaults(&source, onlyChallenges && hasOnlyChallenges(&source), options)
 	p.unsupported = append(p.unsupported, refused...)
+	p.ignored = append(p.ignored, ignored...)
+	p.traffic.BackendTLS = nil // a default does not apply, because routes have BackendTLSPolicies
+	d.BackendTLS = nil
 	d.Closed = p.closes()
 	d.Problems = p.problems(d.At(AnnotationsField), d.Object)
 	if len(notApplied) > 0 {

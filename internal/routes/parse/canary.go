@@ -74,6 +74,7 @@ func newCanary(source *networkingv1.Ingress, options *Options) *Declaration {
 
 	// The cost does not depend on the weight, so a full fleet refuses no step of a rollout.
 	i.Cost = CostOf(i, &Options{})
+	i.BackendTLS = p.out.BackendTLS
 	i.setIngress(source)
 	return i
 }

@@ -82,6 +82,8 @@ func (d *Declaration) CheckMissingIn(main *Declaration) string {
 		return "authentication"
 	case own.Client != nil && (main.Client == nil || own.Client.ClientAccess != main.Client.ClientAccess):
 		return "client certificates"
+	case isMissing(d.BackendChecks(), main.BackendChecks()):
+		return "a value of proxy-ssl-secret, -verify or -name"
 	case isMissing(own.Refusals, main.Refusals):
 		return "a snippet that refuses paths"
 	case main.own.satisfyAny && mayBeSkipped && !hasSameAlternatives:

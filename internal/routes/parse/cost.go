@@ -152,16 +152,19 @@ func CostOf(d *Declaration, options *Options) Cost {
 // policies that name the same CAs share a file. The keywords of the servers are assumed to double the backend of each
 // target. The hostname is added twice, because it is in both the configuration and the plan.
 func BackendTLSCost(targets int, hostname string, cas []model.Object) Cost {
-	var files []SecretUse
-	for at, source := range cas {
-		files = append(files, SecretUse{Object: source, Form: fmt.Sprint("backend CA ", at, cas)})
-	}
-
+	files := backendCAUses(cas)
 	perTarget := backendSize.Add(Size{StoredBytes: 2 * len(hostname), PlanBytes: 2 * len(hostname)})
 	size := Size{}.Plus(targets, perTarget)
 	size.PackedBytes = size.StoredBytes
 	size.Routes = max(len(cas), routesByBytes(size, files))
 	return Cost{Size: size, Lasting: size, Secrets: files}
+}
+
+func backendCAUses(cas []model.Object) (files []SecretUse) {
+	for at, source := range cas {
+		files = append(files, SecretUse{Object: source, Form: fmt.Sprint("backend CA ", at, cas)})
+	}
+	return files
 }
 
 // separateChallenges returns the rules without their ACME challenges, and the site of each challenge. cert-manager either
@@ -191,7 +194,7 @@ func challengeHosts(sites []model.SiteName) (hosts []string) {
 }
 
 func secretUses(d *Declaration, options *Options) []SecretUse {
-	uses := sets.New[SecretUse]()
+	uses := sets.New(backendTLSUses(d.BackendTLS)...)
 	for _, entry := range d.TLS {
 		if entry.Secret != "" {
 			uses.Insert(SecretUse{Object: entry.Object()})

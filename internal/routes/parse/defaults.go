@@ -124,7 +124,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	all := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(d.Annotations)) {
 		isAccessOrTraffic := kindOf(name) != 0 || name == "satisfy" || trafficDefault.MatchString(name)
-		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic {
+		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic || ingressNginx+name == backendSecretKey {
 			return fmt.Errorf("%q is unknown or cannot have a default; check its spelling, and use an annotation for access or traffic, without its prefix", name)
 		}
 
@@ -136,12 +136,13 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	source := &networkingv1.Ingress{}
 	source.Annotations = all
 	a := parseAnnotations(all, source)
+	a.completeBackendTLS(source)
 	a.complete(source)
 	a.completeCustomErrors(pages, false)
 	p := a.protections(source)
 	auth := ptr.Deref(p.Auth, Auth{})
 	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), cmp.Or(a.delivery.invalid...),
-		a.customErrors.err, auth.Err); {
+		cmp.Or(a.backendTLS.notApplied...), a.customErrors.err, auth.Err); {
 	case err != nil:
 		return err
 	case d.set.Has(BasicAuth) && auth.Passwords.Name == "":

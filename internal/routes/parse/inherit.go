@@ -44,6 +44,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.traffic.BufferBody = p.delivery.buffers && !d.Parsed.BufferBody
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
 	p.completeSnippets(source, options)
+	p.completeBackendTLS(source)
 	p.complete(&merged)
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]
 	p.completeCustomErrors(options.ErrorPages, customErrorsAreOwn)
@@ -58,6 +59,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 
 	p.out.Protections = p.protections(source)
 	p.out.own = p.ownChecksOf(own)
+	p.out.BackendTLS = p.traffic.BackendTLS
 	p.out.Inherited = d.ForOperator()
 	if !isACMESolver {
 		p.inheritProtections(d, own)

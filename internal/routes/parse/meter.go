@@ -56,6 +56,7 @@ func sizeOf(d *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 	m := meter{Size: Size{StoredBytes: len(d.Name)}, filters: sets.New[string](), defaults: &options.Defaults}
 	m.addAnnotations(d)
 	m.addDefaults(d, &options.Defaults)
+	m.addBackendTLS(d, rules)
 	sites := sets.New[model.SiteName]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
 	for _, rule := range rules {

@@ -57,7 +57,7 @@ func (r References) OfKind(kind string) References {
 
 // annotatedSecrets returns the Secrets of its own namespace that an object names in annotations.
 func annotatedSecrets(meta *metav1.ObjectMeta) (secrets []model.Object) {
-	for _, key := range []string{ingressNginx + "auth-secret", ingressNginx + "auth-tls-secret"} {
+	for _, key := range []string{ingressNginx + "auth-secret", ingressNginx + "auth-tls-secret", backendSecretKey} {
 		if secret := secretName(meta.Namespace, meta.Annotations[key]); secret.Name != "" && secret.Namespace == meta.Namespace {
 			secrets = append(secrets, secret)
 		}

@@ -31,6 +31,7 @@ type settings struct {
 	snippets  snippets
 	standby   string // the Service in the default-backend annotation
 
+	backendTLS   backendTLS
 	customErrors customErrors
 }
 
@@ -40,6 +41,7 @@ var implementedAnnotations = slices.Concat(
 	restricting(into(authenticationAnnotations, func(s *settings) *authentication { return &s.auth })),
 	restricting(into(clientAuthAnnotations, func(s *settings) *ClientAuth { return &s.client })),
 	into(trafficAnnotations, func(s *settings) *model.Traffic { return &s.traffic }),
+	backendTLSAnnotations,
 	into(affinityAnnotations, func(s *settings) *affinity { return &s.affinity }),
 	into(bodySizeAnnotations, func(s *settings) *bodySize { return &s.bodySize }),
 	into(corsAnnotations, func(s *settings) *cors { return &s.cors }),

@@ -189,12 +189,18 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 		refuse("has unsupported annotations; first replace any protection that they give, and then remove them")
 	case unverifiable != nil:
 		refuse("has a BackendTLSPolicy that cannot be enforced; correct that policy or its CA")
+	case lacksTLSToVerify(route, findPort(service, to.Port)):
+		refuse("has no TLS for proxy-ssl-verify; set backend-protocol to HTTPS or GRPCS on the main Ingress")
 	default:
 		// Derive the split's backend from a copy of the route, so that it gets the route's settings.
 		other := *route
 		other.From = split.From
 		other.Action = model.Action{IsSplit: true}
 		r.forward(&other, to)
+		if other.IsClosed() {
+			return // forward has reported why
+		}
+
 		split.Backend = other.Action.Backend
 		route.Action.Splits = append(route.Action.Splits, split)
 	}

@@ -44,9 +44,6 @@ func (r *DescribedRoute) IsClosed() bool { return r.Row.Backend == ClosedBackend
 // AlsoMatches names the setting for the further spellings of a literal path, such as /APP on a host with expressions.
 const AlsoMatches = "also matches"
 
-// VerificationSetting names the setting of a route whose backend is verified. It changes with the CAs and the hostname.
-const VerificationSetting = "BackendTLSPolicy"
-
 // Value is the value of a setting. Exact is only for comparison, because it can contain a credential.
 type Value struct{ Shown, Exact string }
 
@@ -390,10 +387,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 		r.Object = route.Object()
 	}
 
-	backend, verification, isVerified := strings.Cut(route.Backend, verifiedSuffix)
-	if isVerified {
-		r.Settings.Add(VerificationSetting, "set", verification)
-	}
+	addServerTLS(r, route.Backend)
 
 	switch {
 	case r.IsClosed() && route.hasFlag("500"):
@@ -405,7 +399,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	case RespondsItself(route.Backend):
 		r.Target = "redirect or fixed response"
 	case route.RowName == "" || route.ServicePort() == route.Service:
-		r.Target = "backend " + backend // only its name identifies the namespace and the port
+		r.Target = "backend " + WithoutServerTLS(route.Backend) // only its name identifies the namespace and the port
 	default:
 		r.Target = "Service " + route.ServicePort()
 	}

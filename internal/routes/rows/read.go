@@ -41,7 +41,7 @@ func ReadRoute(value string) Route {
 // SendsClientsHost reports whether the named backend uses TLS with the request's host as the server name.
 func SendsClientsHost(backend string) bool {
 	usesTLS := strings.Contains(backend, ".https") || strings.Contains(backend, ".grpcs")
-	return usesTLS && !IsVerified(backend)
+	return usesTLS && !IsVerified(backend) && !strings.Contains(backend, serverNameSuffix)
 }
 
 // IsSuspended reports whether the route is closed only until its protections can be enforced. See model.Action.Suspended.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -23,6 +24,9 @@ const MaxBackendCABytes = 512 << 10
 // MaxBackendCAs bounds the different certificates that verify one backend. HAProxy copies them for each server while its
 // other threads wait, and the time grows faster than their number. A bundle of all public CAs has about 150.
 const MaxBackendCAs = 200
+
+// maxNamespaceCABytes bounds the different CA files of one namespace, even if it has no limit of routes.
+const maxNamespaceCABytes = 1 << 20
 
 // FromConfigMap returns a ConfigMap as a Secret that has only the given value for CAKey.
 func FromConfigMap(namespace, name, uid, certificates string) *Secret {
@@ -78,8 +82,57 @@ func (x *Index) BackendCA(name model.Object) (*BackendCA, error) {
 	return lazy.ca, nil
 }
 
-// IsRejected reports whether HAProxy cannot load a file.
-func (x *Index) IsRejected(file []byte) bool { return x.rejected.reason(file) != "" }
+// Verification returns the verification of a hostname with some CAs, of which there must be at least one. Its file counts
+// once toward the limit of the namespace. field says in errors where the CAs are named.
+func (x *Index) Verification(namespace, field, hostname string, cas []*BackendCA) (*model.Verification, error) {
+	path := backendCAPath(cas)
+	content, err := x.addBackendCAFile(namespace, field, path, cas)
+	if err != nil {
+		return nil, err
+	}
+	if x.rejected.reason(content) != "" {
+		return nil, model.Errorf("HAProxy rejects a certificate in %s of %s; issue the CAs again", CAKey, field)
+	}
+	return &model.Verification{Hostname: hostname, CAFile: path, CAs: content}, nil
+}
+
+func (x *Index) addBackendCAFile(namespace, field, path string, cas []*BackendCA) ([]byte, error) {
+	if x.backendCAFiles[namespace] == nil {
+		x.backendCAFiles[namespace] = map[string][]byte{}
+	}
+
+	files := x.backendCAFiles[namespace]
+	if content := files[path]; content != nil {
+		return content, nil
+	}
+
+	var count, size, used int
+	for _, ca := range cas {
+		count += ca.Count
+		size += len(ca.PEM)
+	}
+	for _, content := range files {
+		used += len(content)
+	}
+
+	const fix = "remove the CAs that the backends do not use"
+	switch {
+	case count > MaxBackendCAs:
+		return nil, model.Errorf("%s has more than %d certificates; "+fix, field, MaxBackendCAs)
+	case size > MaxBackendCABytes:
+		return nil, model.Errorf("the CAs of %s have more than %d bytes; "+fix, field, MaxBackendCABytes)
+	case used+size > maxNamespaceCABytes:
+		return nil, model.Errorf("with %s, the CAs of the namespace's backends have more than %d bytes; "+fix, field, maxNamespaceCABytes)
+	}
+
+	content := slices.Clip(cas[0].PEM) // the usual single CA needs no copy
+	for _, ca := range cas[1:] {
+		content = append(content, ca.PEM...)
+	}
+
+	files[path] = content
+	return content, nil
+}
 
 func parseBackendCA(text []byte) (*BackendCA, error) {
 	ca := &BackendCA{}
@@ -95,9 +148,9 @@ func parseBackendCA(text []byte) (*BackendCA, error) {
 	return ca, err
 }
 
-// BackendCAPath returns the path of the file that has the certificates of several objects. It depends on all their
+// backendCAPath returns the path of the file that has the certificates of several objects. It depends on all their
 // content, because a running server keeps trusting the earlier content of a file.
-func BackendCAPath(all []*BackendCA) string {
+func backendCAPath(all []*BackendCA) string {
 	sum := sha256.New()
 	for _, ca := range all {
 		sum.Write(ca.digest[:])

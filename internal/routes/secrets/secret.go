@@ -35,6 +35,8 @@ type Secret struct {
 	Data map[string][]byte
 	// InvalidReason explains why Pair is nil.
 	InvalidReason string
+	// DeclaresPair is true if the Secret has the key tls.crt or tls.key, whatever their content.
+	DeclaresPair bool
 	// Bytes is the size of the Secret's data.
 	Bytes int
 	// backendCA is set if Data has CAKey.
@@ -52,6 +54,8 @@ func Parse(s *corev1.Secret) *Secret {
 	for key, value := range s.Data {
 		if key != corev1.TLSCertKey && key != corev1.TLSPrivateKeyKey {
 			out.Data[key] = value
+		} else {
+			out.DeclaresPair = true
 		}
 	}
 
@@ -108,6 +112,8 @@ type Index struct {
 	Held     map[model.Object]*Secret
 	options  *parse.Options
 	rejected Rejected
+	// backendCAFiles has the results of addBackendCAFile, by namespace and path.
+	backendCAFiles map[string]map[string][]byte
 }
 
 // NewIndex indexes Secrets, and withholds the key pairs that must not be served.
@@ -117,6 +123,8 @@ func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *par
 		Held:     map[model.Object]*Secret{},
 		options:  options,
 		rejected: rejected,
+
+		backendCAFiles: map[string]map[string][]byte{},
 	}
 	for _, s := range waiting {
 		x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: "has not been checked yet; wait for the next configuration"}

@@ -71,8 +71,17 @@ func trim(line []byte) []byte { return bytes.Trim(line, " \t\n") }
 // ServiceMarker starts the comment with which a backend names a Service port. See package endpoints.
 const ServiceMarker = "holdfast:service"
 
-// IsServiceComment reports whether a line of a configuration is such a comment.
-func IsServiceComment(line []byte) bool { return bytes.HasPrefix(line, []byte("    # "+ServiceMarker)) }
+// MutualTLSMarker replaces ServiceMarker if the servers present a client certificate.
+//
+// The programs of release 0.2.0 refuse a whole output if a ServiceMarker has the keyword crt. They take this marker for an
+// ordinary comment, so their agents give only that backend no servers, and never connect without the certificate.
+const MutualTLSMarker = "holdfast:mtls-service"
+
+// IsServiceComment reports whether a line of a configuration is a comment with one of those markers.
+func IsServiceComment(line []byte) bool {
+	comment, isComment := bytes.CutPrefix(line, []byte("    # "))
+	return isComment && (bytes.HasPrefix(comment, []byte(ServiceMarker)) || bytes.HasPrefix(comment, []byte(MutualTLSMarker)))
+}
 
 // parsedBackend is a backend section parsed into settings and servers.
 //

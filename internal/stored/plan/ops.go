@@ -38,7 +38,7 @@ const (
 	OpMapMerge OperationKind = "map_merge"
 	// OpCertReplace replaces a certificate with its new file.
 	OpCertReplace OperationKind = "cert_replace"
-	// OpCertAdd loads a new certificate, which an OpCRTListUpdate then puts to use.
+	// OpCertAdd loads a new certificate, which an OpCRTListUpdate or a server then puts to use.
 	OpCertAdd OperationKind = "cert_add"
 	// OpCertDelete unloads a certificate that is no longer used.
 	OpCertDelete OperationKind = "cert_delete"
@@ -114,8 +114,8 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 		return nil, false
 	}
 
-	// A backend is removed only after the maps have stopped using it. Until then it can get servers, which need its CA.
-	if !d.removeBackends() || !d.add(d.unusedCAs...) {
+	// A backend is removed only after the maps have stopped using it. Until then it can get servers, which need its files.
+	if !d.removeBackends() || !d.add(d.backendUnloads...) {
 		return nil, false
 	}
 	return d.ops, true
@@ -124,11 +124,11 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 // differ collects the operations for DiffOperations. Its methods return false if the change needs
 // a reload.
 type differ struct {
-	from, to    *Plan
-	changedMaps []string
-	crtLists    []string
-	ops         []Operation
-	unusedCAs   []Operation
+	from, to       *Plan
+	changedMaps    []string
+	crtLists       []string
+	ops            []Operation
+	backendUnloads []Operation
 }
 
 // add appends operations. It returns false if they would exceed MaxOperations.

@@ -18,6 +18,15 @@ const BackendCAPrefix = "ca/backend."
 // IsBackendCA reports whether a path starts with BackendCAPrefix.
 func IsBackendCA(path string) bool { return strings.HasPrefix(path, BackendCAPrefix) }
 
+// ClientCertificatePrefix starts the path of a certificate file that only servers present.
+const ClientCertificatePrefix = "ssl/_client."
+
+// IsClientCertificate reports whether a path starts with ClientCertificatePrefix.
+func IsClientCertificate(path string) bool { return strings.HasPrefix(path, ClientCertificatePrefix) }
+
+// IsBackendFile reports whether only servers use a file, so that it cannot affect a listener.
+func IsBackendFile(path string) bool { return IsBackendCA(path) || IsClientCertificate(path) }
+
 // diffCertificates adds the operations for certificates, CA files and crt-lists. It returns false if the change needs a
 // reload. before and after are keyed by path. It removes the files that it handles from both, and leaves the rest to diffFiles.
 //
@@ -27,8 +36,8 @@ func IsBackendCA(path string) bool { return strings.HasPrefix(path, BackendCAPre
 //  2. Update the crt-lists.
 //  3. Unload the removed files.
 //
-// They precede all other operations, so that a host has its certificate before a map redirects it to HTTPS. Only the CA
-// files of backends are unloaded later, from d.unusedCAs.
+// They precede all other operations, so that a host has its certificate before a map redirects it to HTTPS. Only the
+// files of backends are unloaded later, from d.backendUnloads.
 func (d *differ) diffCertificates(before, after map[string]File) bool {
 	var loads, listUpdates []Operation
 	for name, newFile := range after {
@@ -66,8 +75,9 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 
 		delete(before, op.Path)
 		delete(after, op.Path)
-		if op.Kind == OpCADelete && IsBackendCA(op.Path) {
-			d.unusedCAs = append(d.unusedCAs, op)
+		isUnload := op.Kind == OpCADelete || op.Kind == OpCertDelete
+		if isUnload && IsBackendFile(op.Path) {
+			d.backendUnloads = append(d.backendUnloads, op)
 		} else {
 			ops = append(ops, op)
 		}
@@ -93,7 +103,7 @@ func needsReload(op Operation, crtListChanges bool) bool {
 	switch op.Kind {
 	case OpCertAdd, OpCertDelete:
 		// A file with another extension may be the key, issuer or OCSP response of a second certificate.
-		return !crtListChanges || path.Ext(op.Path) != ".pem"
+		return !crtListChanges && !IsClientCertificate(op.Path) || path.Ext(op.Path) != ".pem"
 	case OpCAAdd, OpCADelete:
 		return !crtListChanges && !IsBackendCA(op.Path)
 	default:

@@ -19,6 +19,7 @@ var (
 		"hash-key":   regexp.MustCompile(`^addr(-port)?$`),
 		"verifyhost": hostOrPathPattern,
 		"ca-file":    regexp.MustCompile(`^([A-Za-z0-9_./-]+|@system-ca)$`),
+		"crt":        regexp.MustCompile(`^` + regexp.QuoteMeta(ClientCertificatePrefix) + `[A-Za-z0-9_.-]+$`),
 		// Other expressions can refer to files or sections, which HAProxy resolves only at startup.
 		"sni": regexp.MustCompile(`^(req\.hdr\(host\)(,field\(1,:\))?|var\(txn\.[a-z_]+\)|str\([A-Za-z0-9.-]+\))$`),
 	}
@@ -41,4 +42,15 @@ func AreProtocolKeywords(keywords string) bool {
 		}
 	}
 	return true
+}
+
+// ClientCertificateIn returns the client certificate that a server line or its keywords name, or "".
+func ClientCertificateIn(keywords string) string {
+	_, rest, found := strings.Cut(keywords, "crt "+ClientCertificatePrefix)
+	if !found {
+		return ""
+	}
+
+	name, _, _ := strings.Cut(rest, " ")
+	return ClientCertificatePrefix + strings.TrimSpace(name)
 }

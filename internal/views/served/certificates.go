@@ -38,9 +38,9 @@ type tlsIndex struct {
 	hosts, clientCAs certificateIndex
 	// unrouted has the certificates for the names that no route names, by the hostname of their listener.
 	unrouted certificateIndex
-	// backendCAs is keyed by rows.VerificationID.
-	backendCAs map[string]*views.RouteCertificate
-	listeners  map[string]certificates.RoutedListener
+	// backendCAs is keyed by rows.VerificationID, and presented, which has client certificates, by rows.ClientID.
+	backendCAs, presented map[string]*views.RouteCertificate
+	listeners             map[string]certificates.RoutedListener
 }
 
 func indexCertificates(files map[string][]byte, all []views.Certificate, template *routes.StoredTemplate) *tlsIndex {
@@ -77,6 +77,7 @@ func indexCertificates(files map[string][]byte, all []views.Certificate, templat
 	x := &tlsIndex{
 		hosts: index, clientCAs: clientCAs, listeners: template.Listeners,
 		unrouted: certificateIndex{model.AnyHost: fallback}, backendCAs: map[string]*views.RouteCertificate{},
+		presented: map[string]*views.RouteCertificate{},
 	}
 	for host, listener := range template.Listeners {
 		for _, path := range listener.Files {
@@ -86,6 +87,9 @@ func indexCertificates(files map[string][]byte, all []views.Certificate, templat
 
 	for id, path := range template.BackendCAs {
 		x.backendCAs[id] = cmp.Or(byPath[path], unreadCertificate)
+	}
+	for id, path := range template.ClientCertificates {
+		x.presented[id] = cmp.Or(byPath[path], unreadCertificate)
 	}
 	return x
 }

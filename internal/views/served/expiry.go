@@ -16,6 +16,7 @@ type certificateRole int
 const (
 	roleClientCA certificateRole = iota
 	roleBackendCA
+	rolePresented
 	roleServer
 	roleCount
 )
@@ -46,11 +47,26 @@ func (l *loader) noteCertificates(e *loadedEntry, row rows.Row, route *views.Rou
 		return
 	}
 
-	ca := noteExpiry(&e.Status, l.tls.backendCAs[rows.VerificationID(rows.ReadRoute(row.Route).Backend)])
+	backend := rows.ReadRoute(row.Route).Backend
+	ca := noteExpiry(&e.Status, l.tls.backendCAs[rows.VerificationID(backend)])
 	if e.expiresFirst(roleBackendCA, ca) {
 		subject := "the last CA that verifies Service " + route.Service
-		e.expiries[roleBackendCA] = expiry{notAfter: ca.NotAfter.Time, subject: subject, fix: "add a valid CA to its BackendTLSPolicy"}
+		e.expiries[roleBackendCA] = expiry{notAfter: ca.NotAfter.Time, subject: subject, fix: "add a valid CA to " + e.sourceOfCAs()}
 	}
+
+	presented := noteExpiry(&e.Status, l.tls.presented[rows.ClientID(backend)])
+	if e.expiresFirst(rolePresented, presented) {
+		subject := "the client certificate for Service " + route.Service
+		e.expiries[rolePresented] = expiry{notAfter: presented.NotAfter.Time, subject: subject, fix: "renew it in the Secret of proxy-ssl-secret"}
+	}
+}
+
+// sourceOfCAs names the place of the CAs that verify a Service of the entry.
+func (e *loadedEntry) sourceOfCAs() string {
+	if e.Object.Kind == model.KindIngress {
+		return "the Secret of proxy-ssl-secret"
+	}
+	return "its BackendTLSPolicy"
 }
 
 // expiresFirst reports whether a certificate, which may be nil, expires before the entry's others in that role.

@@ -19,7 +19,7 @@ const (
 	// ReasonApplicationFailing means that all recent requests to a Service or to the server of auth-url got 5xx or no response.
 	// It does not change the state.
 	ReasonApplicationFailing = "ApplicationFailing"
-	// ReasonBackendTLSFailed means that the TLS handshake with the pods of a Service with a BackendTLSPolicy fails.
+	// ReasonBackendTLSFailed means that the TLS handshake with the pods of a Service fails, which has a BackendTLSPolicy or whose Ingress has proxy-ssl annotations.
 	ReasonBackendTLSFailed = "BackendTLSFailed"
 	// ReasonNoCertificate means that the HTTPS listener of a route has no certificate for one of its hosts.
 	ReasonNoCertificate = "NoCertificate"

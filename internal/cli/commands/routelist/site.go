@@ -110,8 +110,13 @@ func describePath(r views.RoutePath) string {
 	default:
 		text += " -> " + cmp.Or(actionTexts[r.Action], string(r.Action))
 	}
-	if r.BackendVerified {
+	if isOfIngress := r.Scheme == ""; r.BackendVerified && isOfIngress {
+		text += ", TLS by proxy-ssl-verify"
+	} else if r.BackendVerified {
 		text += ", TLS by BackendTLSPolicy"
+	}
+	if r.BackendClientCertificate {
+		text += ", with a client certificate"
 	}
 	if r.Weight != nil {
 		text += fmt.Sprintf(", weight %d/%d", *r.Weight, r.TotalWeight)

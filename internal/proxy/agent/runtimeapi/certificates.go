@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -113,7 +114,8 @@ func (c *Client) CompareCertificate(path, shown string) error {
 		return &DriftError{ViolationCertificates, path + ": the worker has a different certificate"}
 	// A worker can lose track of the listeners that use a certificate. An update then
 	// succeeds, but clients never see the new certificate. So after an update (Changed is set), require its use.
-	case c.Changed != nil && !strings.Contains(shown, "\nStatus: Used\n"):
+	// A client certificate is unused while its backends have no servers.
+	case c.Changed != nil && !plan.IsClientCertificate(path) && !strings.Contains(shown, "\nStatus: Used\n"):
 		return &DriftError{ViolationCertificates, path + ": the worker does not use the certificate"}
 	}
 	return nil
@@ -176,10 +178,14 @@ func (c *Client) replaceCertificate(ctx context.Context, file string) error {
 	return c.storeCertificate(ctx, file)
 }
 
-// addCertificate loads a new certificate. No client sees it until a crt-list refers to it.
+// addCertificate loads a new certificate. Nobody sees it until a crt-list or a server refers to it.
 func (c *Client) addCertificate(ctx context.Context, file string) error {
-	if _, err := c.checkCertificate(ctx, file); err != nil {
+	loaded, err := c.checkCertificate(ctx, file)
+	if err != nil {
 		return err
+	}
+	if c.reclaim(file) && slices.Contains(loaded, file) {
+		return c.storeCertificate(ctx, file)
 	}
 
 	// A listener that loads certificates from a directory would pick up the new file only after a reload. HAProxy
@@ -201,7 +207,8 @@ func (c *Client) addCertificate(ctx context.Context, file string) error {
 	return c.storeCertificate(ctx, file)
 }
 
-// deleteCertificate unloads a certificate. HAProxy refuses if a listener or server still uses it.
+// deleteCertificate unloads a certificate. HAProxy refuses if a listener or server still uses it. A client
+// certificate therefore drains like the servers that have presented it.
 func (c *Client) deleteCertificate(ctx context.Context, file string) error {
 	loaded, err := c.checkCertificate(ctx, file)
 	if err != nil {
@@ -210,7 +217,13 @@ func (c *Client) deleteCertificate(ctx context.Context, file string) error {
 	if err := checkLoadedOnce(loaded, file); err != nil {
 		return err
 	}
-	return c.exec(ctx, "del ssl cert "+file, "Certificate '"+file+"' deleted!")
+	if !plan.IsClientCertificate(file) {
+		return c.exec(ctx, "del ssl cert "+file, "Certificate '"+file+"' deleted!")
+	}
+
+	c.Draining[file] = DrainingObject{Since: time.Now()}
+	_, err = c.deleteWithinBudget(ctx, file)
+	return err
 }
 
 // checkCertificate verifies that a certificate consists of this file alone, and that no transaction

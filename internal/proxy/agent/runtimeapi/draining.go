@@ -11,6 +11,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 const (
@@ -24,10 +25,10 @@ const (
 	maxSweepDelay = time.Minute
 )
 
-// DrainingObject is a removed server or backend that still has requests.
+// DrainingObject is a removed server or backend that still has requests, or the client certificate of such a server.
 //
 // HAProxy cannot delete an object that is in use. An update therefore stops new requests to it, and tries to delete it.
-// What remains goes into a map, keyed by "backend/server" or "backend", until Sweep deletes it or an update adds it again.
+// What remains goes into a map, keyed by "backend/server", "backend" or a path, until Sweep deletes it or an update adds it again.
 type DrainingObject struct {
 	Since time.Time `json:"since"`
 	// Settings is the result of backendConfig.settings for a backend. A returning backend reuses this one only if they match.
@@ -81,7 +82,7 @@ func dueDraining(objects map[string]DrainingObject, now time.Time) []string {
 // the first loses its two oldest. Backends do not count, because they can be deleted once their servers are gone.
 func excessDraining(objects map[string]DrainingObject, limit int) []string {
 	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool {
-		return !objects[name].busy || !strings.Contains(name, "/")
+		return !objects[name].busy || !namesServer(name)
 	})
 	if len(servers) <= limit {
 		return nil
@@ -100,6 +101,10 @@ func excessDraining(objects map[string]DrainingObject, limit int) []string {
 	return servers[limit:]
 }
 
+func namesServer(name string) bool {
+	return strings.Contains(name, "/") && !plan.IsClientCertificate(name)
+}
+
 // OwnerOf returns the first part of the name of a backend or a "backend/server". In the Ingress
 // library, that is the namespace.
 func OwnerOf(name string) string {
@@ -109,7 +114,7 @@ func OwnerOf(name string) string {
 	return name
 }
 
-// tryDelete deletes a server that is in maintenance or a backend that is unpublished. It returns
+// tryDelete deletes a server that is in maintenance, a backend that is unpublished or a client certificate. It returns
 // false if the object is still in use.
 func (c *Client) tryDelete(ctx context.Context, name string) (bool, error) {
 	deleted, err := c.sendDelete(ctx, name)
@@ -123,9 +128,13 @@ func (c *Client) tryDelete(ctx context.Context, name string) (bool, error) {
 func (c *Client) sendDelete(ctx context.Context, name string) (bool, error) {
 	command := "del backend "
 	success := "Backend deleted."
-	if strings.Contains(name, "/") {
+	switch {
+	case namesServer(name):
 		command = "del server "
 		success = "Server deleted."
+	case plan.IsClientCertificate(name):
+		command = "del ssl cert "
+		success = "Certificate '" + name + "' deleted!"
 	}
 
 	response, err := c.query(ctx, command+name)
@@ -137,10 +146,10 @@ func (c *Client) sendDelete(ctx context.Context, name string) (bool, error) {
 	response = strings.TrimSpace(response)
 	result := response[strings.LastIndexByte(response, '\n')+1:]
 	switch {
-	case result == success, strings.HasPrefix(result, "No such "):
+	case result == success, strings.HasPrefix(result, "No such "), strings.Contains(result, " doesn't exist"):
 		delete(c.Draining, name)
 		return true, nil
-	case strings.Contains(result, " still has "), strings.HasPrefix(result, "Only a backend without server"):
+	case strings.Contains(result, " still has "), strings.HasPrefix(result, "Only a backend without server"), strings.Contains(result, " in use, "):
 		return false, nil
 	}
 	return false, errRejectedByWorker

@@ -206,9 +206,13 @@ type RoutePath struct {
 	// service is the Service and port that receive the requests. A Service in another namespace is written as namespace/name.
 	// +optional
 	Service string `json:"service,omitempty"`
-	// backendVerified is true if the proxies verify the certificates of the Service's pods, because of a BackendTLSPolicy.
+	// backendVerified is true if the proxies verify the certificates of the Service's pods, because of a BackendTLSPolicy
+	// or the annotation proxy-ssl-verify.
 	// +optional
 	BackendVerified bool `json:"backendVerified,omitempty"`
+	// backendClientCertificate is true if the proxies present the certificate of the annotation proxy-ssl-secret to those pods.
+	// +optional
+	BackendClientCertificate bool `json:"backendClientCertificate,omitempty"`
 	// access says who can reach the path. An unserved path has the access of the route that takes its requests.
 	Access Access `json:"access"`
 	// protections lists the protections that have an effect: AllowList, DenyList, BasicAuth, ExternalAuth and ClientCertificate.
