@@ -25,6 +25,7 @@ var annotationEdits = [][]string{
 	{"backend-protocol: GRPC"},
 	{"backend-protocol: HTTP"},
 	{"backend-protocol: HTTPS"},
+	{"backend-protocol: HTTPS", "proxy-ssl-name: pod.example", "proxy-ssl-server-name: 'on'"},
 	{"server-snippet: 'location /x { return 404; }'", "configuration-snippet: 'deny 192.0.2.1; rewrite ^/y/(.*) /$1 break; rewrite ^/z / permanent;'"},
 	{"configuration-snippet: 'add_header A b; proxy_set_header C $host;'"},
 	{"server-snippet: 'location /x { return 200 text; }'"},
