@@ -325,7 +325,6 @@ func TestProxySSL_UnusableRenewalKeepsTheCertificate(t *testing.T) {
 	renderer := mustCompile(t, template)
 	site := servingYAML(1, "") + annotatedYAML("/app", overHTTPS, withClient)
 	renderWith := func(secret string, options render.Options) *render.RenderedOutput {
-		options.Now = time.Now()
 		return mustRender(t, renderer, readObjects(t, []byte(site+secret), template), options)
 	}
 	presents := func(out *render.RenderedOutput) bool {
@@ -356,7 +355,7 @@ func TestProxySSL_UnusableRenewalKeepsTheCertificate(t *testing.T) {
 		"deleted":       {"", false},
 	} {
 		for leader, earlier := range map[string]render.Options{
-			"same leader": {Certificates: first.Routes.ServedCertificates}, "new leader": {Certificates: render.CertificatesOf(first.Output)},
+			"same leader": {Certificates: first.ServedCertificates}, "new leader": {Certificates: render.CertificatesOf(first.Output)},
 		} {
 			out := renderWith(tc.secret, earlier)
 			want := map[bool]string{true: "RenewalHeld", false: "BackendTLSInvalid"}[tc.keeps]
