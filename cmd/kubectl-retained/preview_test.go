@@ -45,10 +45,23 @@ var (
 	tlsIngress   = strings.Replace(plainIngress, "rules:", "tls: [{secretName: tls}], rules:", 1)
 )
 
+// baseline names what nearly every preview of ingress-nginx reports at first. previewlosses_test.go tests these findings.
+var baseline = []string{"workload", "DefaultBodySize", "RequestBuffering", "Coexistence"}
+
+// runPastBaseline runs a preview that accepts the baseline, so that its exit code depends only on the subject of the test.
+func runPastBaseline(t *testing.T, stdin string, args ...string) (exit int, out, errOut string) {
+	t.Helper()
+	return runPlugin(t, stdin, append(args, "--accept", strings.Join(baseline, ","))...)
+}
+
+func isAboutBaseline(f preview.Finding) bool {
+	return slices.ContainsFunc(baseline, func(name string) bool { return f.Reason == name || strings.HasPrefix(f.Message, "--accept "+name+" ") })
+}
+
 // previewSummary returns the exit code, each verdict with its reasons, and the reasons that concern the controller.
 func previewSummary(t *testing.T, stdin string, args ...string) (string, *preview.MigrationReport) {
 	t.Helper()
-	exit, out, errOut := runPlugin(t, stdin, append([]string{"kubectl-retained", "preview", "-o", "json"}, args...)...)
+	exit, out, errOut := runPastBaseline(t, stdin, append([]string{"kubectl-retained", "preview", "-o", "json"}, args...)...)
 	if strings.Contains(out+errOut, "hunter2") {
 		t.Errorf("the output quotes a secret:\n%s%s", out, errOut)
 	}
@@ -67,7 +80,7 @@ func previewSummary(t *testing.T, stdin string, args ...string) (string, *previe
 		}
 	}
 	for _, f := range report.Controller {
-		if f.Reason != "RequestBuffering" && f.Reason != "DefaultHSTS" { // nearly every report has these notes
+		if !isAboutBaseline(f) && f.Reason != "DefaultHSTS" { // nearly every report has that note
 			words = append(words, "controller="+f.Reason)
 		}
 	}
@@ -103,7 +116,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		},
 		{name: "last slash", objects: strings.Replace(sibling("/b/"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
 		{name: "last slash beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b/"), want: "0 a=works b=works"},
-		{name: "unnoticed by clients", objects: sibling("/", "proxy-request-buffering: 'on'", "enable-access-log: 'false'"), want: "0 b=works"},
+		{name: "buffering", objects: sibling("/", "proxy-request-buffering: 'on'"), want: "0 b=works"},
 		{name: "global snippet", objects: plainIngress + nginxConfigMap("server-snippet: hunter2"), want: "1 a=works controller=GlobalProtection"},
 		{name: "small header buffers", objects: plainIngress + nginxConfigMap("large-client-header-buffers: 4 16k"), want: "0 a=works"},
 		{
@@ -132,7 +145,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "TLS host that a sibling lists", objects: tlsIngress + withOtherTLSHost(sibling("/b")), want: "0 a=works b=works"},
 		{name: "TLS and no host", objects: withOtherTLSHost(nginxIngress("a/a", "/")), settings: "tenants: {hostlessNamespaces: [a]}", want: "0 a=works"},
 		{name: "invalid hosts", objects: nginxIngress("a/a", "$A/.*", "use-regex: 'true'") + nginxIngress("a/b", "$B/b"), want: "1 a=refused HostInvalid b=refused HostInvalid"},
-		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", settings: "class: nginx", want: "1 b=refused HostTaken"},
+		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", settings: "class: nginx", want: "1 b=refused HostTaken controller=HostOwner controller=SharedHost"},
 		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
 		{
 			name: "string prefix below a protection", want: "1 a=works b=differs PathMatching",
@@ -212,7 +225,7 @@ func TestPreview_SaysOnceHowToCopyErrorPages(t *testing.T) {
 		"":          {"X-Code", "lacks 404, 502, 503"},
 		"-o values": {"X-Code", "lacks 404, 502, 503", "custom-http-errors: 401,502"},
 	} {
-		_, out, _ := runPlugin(t, objects, strings.Fields("kubectl-retained preview -f - "+flags)...)
+		_, out, _ := runPastBaseline(t, objects, strings.Fields("kubectl-retained preview -f - "+flags)...)
 		for _, want := range wanted {
 			if got := strings.Count(strings.Join(strings.Fields(out), " "), want); got != 1 {
 				t.Errorf("with the flags %q, the output has %q %d times, want once:\n%s", flags, want, got, out)
@@ -228,7 +241,7 @@ func TestPreview_ExplainsAnnotations(t *testing.T) {
 		"ssl-passthrough: 'true'": "serve the host with a TLSRoute",
 	} {
 		t.Run(annotation, func(t *testing.T) {
-			_, out, errOut := runPlugin(t, nginxIngress("a/a", "x.example/", annotation), "kubectl-retained", "preview", "-f", "-")
+			_, out, errOut := runPastBaseline(t, nginxIngress("a/a", "x.example/", annotation), "kubectl-retained", "preview", "-f", "-")
 			if !strings.Contains(out+errOut, want) {
 				t.Errorf("the output lacks %q:\n%s%s", want, out, errOut)
 			}
@@ -245,7 +258,7 @@ func TestPreview_NotesPrefixWithLastSlash(t *testing.T) {
 }
 
 func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
-	objects := plainIngress + webService("type: ExternalName, externalName: x.test") + nginxIngress("b/shared", "x.example/b") + nginxIngress("b/hostless", "/") +
+	objects := tlsIngress + webService("type: ExternalName, externalName: x.test") + nginxIngress("b/shared", "x.example/b") + nginxIngress("b/hostless", "/") +
 		nginxIngress("b/public", "y.example/", "auth-url: 'https://login.test/auth?key=hunter2'") +
 		nginxIngress("b/internal", "z.example/", "auth-url: 'http://login.c.svc.cluster.local/auth$request_uri'") +
 		strings.Replace(nginxIngress("b/ca", "ca.example/", "auth-tls-secret: c/ca"), "rules:", "tls: [{secretName: tls}], rules:", 1)
@@ -254,14 +267,14 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 		strings.Replace(nginxIngress("b/unlisted", "unlisted.example/"), "rules:", "tls: [{hosts: [ca.example], secretName: tls}], rules:", 1)
 	defaults := t.TempDir() + "/defaults.yaml"
 	write(t, defaults, "spec: {ingress: {}}")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", defaults)
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", defaults)
 	if !strings.HasSuffix(out, "9 (works: 0, differs: 2, refused: 7)\n") || strings.Contains(out, "hunter2") || !strings.Contains(out, "not checked: Service b/web") {
 		t.Fatalf("unexpected output:\n%s", out)
 	}
 	paragraphs := strings.Split(out, "\n\n")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, paragraphs[len(paragraphs)-2])
-	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got[0] != '0' || !reflect.ValueOf(*report.SuggestedSettings).IsZero() {
+	if got, report := previewSummary(t, objects, "-f", "-", "--values", values, "--accept", "shared/x.example"); got[0] != '0' || !reflect.ValueOf(*report.SuggestedSettings).IsZero() {
 		t.Errorf("result = %q, want all to work without further suggestions", got)
 	}
 }
@@ -273,7 +286,7 @@ func TestPreview_PrintedValuesKeepWildcardAboveForeignHost(t *testing.T) {
 		t.Errorf("result = %q, want only the wildcard to differ", got)
 	}
 
-	_, printed, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	_, printed, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, printed)
 	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works b=works" {
@@ -286,14 +299,16 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 		nginxConfigMap(`whitelist-source-range: 10.0.0.0/8, block-cidrs: 10.0.0.1, proxy-body-size: 1k, limit-req-status-code: '429', worker-processes: '2',
 			global-auth-url: 'http://login.sso.svc/', global-auth-signin: /login, proxy-set-headers: old/headers, hide-headers: Server, hsts-preload: 'true',
 			use-gzip: 'true', gzip-types: text/css, ssl-protocols: TLSv1.3, proxy-real-ip-cidr: 0.0.0.0/0`)
-	want, err := yaml.YAMLToJSON([]byte(`spec: {ingress: {traffic: {rateLimitStatus: 429, compressedTypes: [text/html, text/css]}, tls: {versions: [TLSv1.3],
+	want, err := yaml.YAMLToJSON([]byte(`spec: {ingress: {class: nginx, publish: {service: {name: ''}},
+		traffic: {rateLimitStatus: 429, compressedTypes: [text/html, text/css]}, tls: {versions: [TLSv1.3],
 		hsts: max-age=31536000; includeSubDomains; preload}, defaults: {locked: [denylist-source-range], requestHeaders: {x-token: hunter2}, responseHeaders: {server: ''},
-		annotations: {whitelist-source-range: 10.0.0.0/8, denylist-source-range: 10.0.0.1, proxy-body-size: 1k, auth-url: 'http://login.sso.svc/', auth-signin: /login}}}}`))
+		annotations: {whitelist-source-range: 10.0.0.0/8, denylist-source-range: 10.0.0.1, proxy-body-size: 1k, proxy-request-buffering: 'on',
+		auth-url: 'http://login.sso.svc/', auth-signin: /login}}}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "mostly tuning: proxy-real-ip-cidr, worker-processes") {
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "only tuning: proxy-real-ip-cidr, worker-processes") {
 		t.Errorf("got:\n%s\nwant %s", out, want)
 	}
 	if got, _ := previewSummary(t, objects, "-f", "-"); !strings.HasPrefix(got, "1 a=differs GlobalProtection") {
@@ -308,8 +323,8 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 
 func TestPreview_ValuesSayWhatTheyLack(t *testing.T) {
 	objects := plainIngress + webService("type: ExternalName, externalName: web.b.svc") + nginxConfigMap("block-user-agents: a, use-forwarded-headers: 'true', worker-processes: '1'")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set spec.ingress.listeners.trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; fix: set spec.ingress.listeners.trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the values lack %q:\n%s", want, out)
 		}
@@ -333,7 +348,7 @@ func TestPreview_AdvisesOnConnections(t *testing.T) {
 		{"guarded routes", nginxIngress("a/b", "x.example/b", "limit-rps: '1'"), "", "//api/x", 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			_, out, _ := runPlugin(t, plainIngress+tc.objects, strings.Fields("kubectl-retained preview -f - "+tc.output)...)
+			_, out, _ := runPastBaseline(t, plainIngress+tc.objects, strings.Fields("kubectl-retained preview -f - "+tc.output)...)
 			if strings.Count(out, tc.text) != tc.count {
 				t.Errorf("want %q %d times:\n%s", tc.text, tc.count, out)
 			}
@@ -353,7 +368,7 @@ func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
 			if got, _ := previewSummary(t, tc.objects, "-f", "-"); got != tc.before {
 				t.Errorf("without the values: result = %q, want %q", got, tc.before)
 			}
-			_, out, _ := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+			_, out, _ := runPastBaseline(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 			if !strings.Contains(out, "\n    limits:\n      maxHeaderBytes: "+tc.bytes) || strings.Contains(out, "Not carried over") {
 				t.Errorf("want all keys carried over as maxHeaderBytes %s:\n%s", tc.bytes, out)
 			}
@@ -369,7 +384,7 @@ func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
 func TestPreview_NamesRiskOfPrivateNetworks(t *testing.T) {
 	for _, name := range []string{"web.b.svc.cluster.local", "db.a", "10.0.0.1"} {
 		for _, format := range []string{"table", "values"} {
-			_, out, _ := runPlugin(t, plainIngress+webService("type: ExternalName, externalName: "+name), "kubectl-retained", "preview", "-f", "-", "-o", format)
+			_, out, _ := runPastBaseline(t, plainIngress+webService("type: ExternalName, externalName: "+name), "kubectl-retained", "preview", "-f", "-", "-o", format)
 			explains := strings.Contains(out, "tenants.externalNames.allowedNetworks") && strings.Contains(out, "without its protections")
 			if !explains || strings.Contains(out, "allowedNetworks:") {
 				t.Errorf("%s: want the setting and its risk, but no value for it:\n%s", name, out)
@@ -381,7 +396,7 @@ func TestPreview_NamesRiskOfPrivateNetworks(t *testing.T) {
 func TestPreview_ReportsFleetWideFindingsOnce(t *testing.T) {
 	objects := nginxIngress("a/a", "x.example/", "proxy-body-size: 1m") + nginxIngress("a/b", "y.example/", "proxy-body-size: 2m") +
 		nginxConfigMap("server-snippet: a, proxy-read-timeout: '5'")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-")
 	for _, want := range []string{"proxy-body-size", "sets server-snippet", "sets proxy-read-timeout", "Differences for the whole fleet: 2"} {
 		if strings.Count(out, want) != 1 {
 			t.Errorf("want %q once:\n%s", want, out)
@@ -390,11 +405,11 @@ func TestPreview_ReportsFleetWideFindingsOnce(t *testing.T) {
 }
 
 func TestPreview_ValuesTrustLoginOfAnotherNamespace(t *testing.T) {
-	objects := nginxIngress("a/a", "x.example/", "auth-url: 'https://$host/oauth2/auth'") + nginxIngress("sso/b", "x.example/oauth2")
-	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	objects := withCertificate(nginxIngress("a/a", "x.example/", "auth-url: 'https://$host/oauth2/auth'")) + nginxIngress("sso/b", "x.example/oauth2")
+	_, out, _ := runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, out)
-	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works b=works" {
+	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values, "--accept", "shared/x.example"); got != "0 a=works b=works controller=SharedHost" {
 		t.Errorf("result = %q with the values:\n%s", got, out)
 	}
 }
@@ -496,10 +511,11 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		exit          int
 		text          string
 	}{
-		{"Brotli", config("enable-brotli: 'true'"), 0, "sets enable-brotli"},
-		{"gzip", config("use-gzip: 'true', gzip-types: '*'"), 0, "sets use-gzip"},
-		{"logs and traces", config("disable-access-log: 'true', enable-opentelemetry: 'true', main-snippet: 'env A;', ssl-ecdh-curve: auto"), 0, "sets main-snippet"},
-		{"GeoIP in logs", config("use-geoip2: 'true', log-format-upstream: $geoip2_city"), 0, "sets use-geoip2"},
+		{"Brotli", config("enable-brotli: 'true'"), 1, "sets enable-brotli"},
+		{"gzip", config("use-gzip: 'true', gzip-types: '*'"), 1, "sets use-gzip"},
+		{"tuning", config("gzip-level: '5', ssl-ecdh-curve: auto"), 0, "not carried over: gzip-level"},
+		{"unused GeoIP", config("use-geoip2: 'true'"), 0, "sets use-geoip2"},
+		{"GeoIP in logs", config("use-geoip2: 'true', log-format-upstream: $geoip2_city"), 1, "[log-format-upstream]"},
 		{"GeoIP in a header", config("use-geoip2: 'true', proxy-set-headers: old/other") + other("X-City: $geoip2_city"), 1, "set the supported headers"},
 		{"GeoIP in a rule", config("use-geoip2: 'true', server-snippet: 'if ($geoip2_city) { return 403; }'"), 1, "would be lost"},
 		{"GeoIP in an annotation", nginxIngress("a/a", "x.example/", "configuration-snippet: 'proxy_set_header A $geoip2_city;'"), 1, "refused: 1"},
@@ -524,7 +540,7 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		{"annotation of another controller", strings.Replace(plainIngress, "team: x", "nginx.org/client-max-body-size: 1m", 1), 0, "client-max-body-size"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			exit, out, errOut := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-")
+			exit, out, errOut := runPastBaseline(t, tc.objects, "kubectl-retained", "preview", "-f", "-")
 			if exit != tc.exit || !strings.Contains(out, tc.text) {
 				t.Errorf("exit code = %d, want %d and %q in:\n%s%s", exit, tc.exit, tc.text, out, errOut)
 			}
@@ -562,13 +578,13 @@ func TestPreview_PrintsSafeAndValidValues(t *testing.T) {
 		{"address with a zone", nginxConfigMap("enable-real-ip: 'true', proxy-real-ip-cidr: 'fe80::1%eth0'"), "Differs: enable-real-ip", "eth0", 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			_, out, _ := runPlugin(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+			_, out, _ := runPastBaseline(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
 			if !strings.Contains(out, tc.want) || strings.Contains(out, tc.unwanted) {
 				t.Errorf("want %q and not %q in:\n%s", tc.want, tc.unwanted, out)
 			}
 			values := t.TempDir() + "/values.yaml"
 			write(t, values, out)
-			if exit, out, errOut := runPlugin(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "--values", values); exit != tc.exit {
+			if exit, out, errOut := runPastBaseline(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "--values", values); exit != tc.exit {
 				t.Errorf("with the values: exit code = %d, want %d:\n%s%s", exit, tc.exit, out, errOut)
 			}
 		})
@@ -580,8 +596,8 @@ func previewValues(t *testing.T, objects, settings string) (exit int, values str
 	t.Helper()
 	file := t.TempDir() + "/values.yaml"
 	write(t, file, "spec: {ingress: {"+settings+"}}")
-	exit, _, _ = runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file)
-	_, values, _ = runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file, "-o", "values")
+	exit, _, _ = runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file)
+	_, values, _ = runPastBaseline(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file, "-o", "values")
 	return exit, values
 }
 
@@ -606,7 +622,7 @@ func TestPreview_AsksWhichBalancerEndsTLS(t *testing.T) {
 		"HTTP balancer":     {ports: plain, data: headers, settings: "listeners: {trustedProxies: [10.0.0.0/8]}", want: "trustedProxies:"},
 		"TLS in nginx":      {ports: "{port: 80, targetPort: http}, {port: 443, targetPort: https}"},
 		"no target ports":   {ports: "{port: 80}, {port: 443}"},
-		"unknown Service":   {ports: plain, flag: "--publish-service=old/other", want: "Not checked: whether a load balancer"},
+		"unknown Service":   {ports: plain, flag: "--publish-service=old/other", want: "Not checked: whether a load balancer", exit: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects := tlsIngress + nginxController("--publish-service=$(POD_NAMESPACE)/lb, "+tc.flag) + nginxConfigMap(tc.data) +
