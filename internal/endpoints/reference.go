@@ -35,11 +35,8 @@ func (r Reference) Comment() string {
 	return strings.TrimSpace(fmt.Sprintf("%s %s limit=%d %s", r.marker(), r.Key, r.Limit, r.Settings))
 }
 
-// HasClientCertificate reports whether the servers present a certificate.
-func (r Reference) HasClientCertificate() bool { return plan.ClientCertificateIn(r.Settings) != "" }
-
 func (r Reference) marker() string {
-	if r.HasClientCertificate() {
+	if plan.ClientCertificateIn(r.Settings) != "" {
 		return plan.MutualTLSMarker
 	}
 	return Marker

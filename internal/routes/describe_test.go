@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
+
+// verificationDigest depends on a CA, which is new in each run.
+var verificationDigest = regexp.MustCompile(`\.verified-\w+`)
 
 // describeResult returns a section of an output of TestRulePairs.
 func describeResult(t *testing.T, in *Input, r *Result) string {
@@ -59,7 +63,7 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 	for _, p := range r.Problems {
 		fmt.Fprintf(&out, "problem %s %s: %s\n", p.Object, p.Reason, p.ForTenant().Text())
 	}
-	return out.String()
+	return verificationDigest.ReplaceAllString(out.String(), ".verified")
 }
 
 func noteIf(onlyChallenges bool) string {

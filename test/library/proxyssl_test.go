@@ -206,9 +206,14 @@ func (s mutualSite) expectClient(step, want string) {
 func (s mutualSite) moveTo(pod netip.AddrPort) {
 	s.t.Helper()
 	s.sender.Set("shop", readyPods(pod))
-	for deadline := time.Now().Add(20 * time.Second); !s.HasServer(pod); time.Sleep(10 * time.Millisecond) {
+	s.await("the new pod", func() bool { return s.HasServer(pod) })
+}
+
+func (s mutualSite) await(state string, isReached func() bool) {
+	s.t.Helper()
+	for deadline := time.Now().Add(20 * time.Second); !isReached(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			s.t.Fatal("HAProxy did not get the new pod")
+			s.t.Fatalf("HAProxy does not have %s", state)
 		}
 	}
 }
@@ -257,10 +262,7 @@ func TestProxySSL_ChangesNeedNoReloadAndFailNoRequest(t *testing.T) {
 
 			// A worker that starts while the Service has no pods must load the certificate too.
 			s.sender.Set("shop", readyPods())
-			for s.HasServer(pod) || getFrom(t, "127.0.0.1", s.address(), "/").status == 200 {
-				time.Sleep(10 * time.Millisecond)
-			}
-
+			s.await("no pods", func() bool { return getFrom(t, "127.0.0.1", s.address(), "/").status == 503 })
 			s.generation++
 			s.deploy(s.objects(renewed, mutual...))
 			workers := s.Workers()

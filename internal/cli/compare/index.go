@@ -226,7 +226,7 @@ var sectionStart = regexp.MustCompile(`^(?:\S|\s+(?:global|defaults|frontend|bac
 func (x *index) splitConfiguration() {
 	lines := map[string][]string{}
 	backend := ""
-	for line := range strings.Lines(x.texts[plan.ConfigPath]) {
+	for line := range strings.Lines(string(plan.WithoutClientStore(x.Files[plan.ConfigPath]))) {
 		text := strings.TrimSpace(line)
 		if text == "" || (text[0] == '#' && !plan.IsServiceComment([]byte(line))) {
 			continue

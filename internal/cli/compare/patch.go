@@ -96,6 +96,10 @@ func Plans(from, to *plan.Plan) []PartChange {
 func partsOf(p *plan.Plan) map[string]string {
 	parts := map[string]string{}
 	for _, s := range p.Sections {
+		if s.IsClientStore() {
+			continue // its files are parts
+		}
+
 		name := s.Kind + " " + s.Name
 		if s.Kind == plan.SectionCore {
 			name = "global settings and frontends"

@@ -147,7 +147,7 @@ func sameTLSFiles(a, b *plan.Plan) bool {
 // coreSections returns the sections that can contain listeners.
 func coreSections(p *plan.Plan) (core []plan.Section) {
 	for _, s := range p.Sections {
-		if s.Kind == plan.SectionCore {
+		if s.Kind == plan.SectionCore && !s.IsClientStore() {
 			core = append(core, s)
 		}
 	}

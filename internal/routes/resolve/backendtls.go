@@ -42,7 +42,7 @@ func (r *resolver) annotatedTLS(route *model.Route, protocol string, hasPort boo
 		}
 	}
 
-	// HAProxy loads a certificate only for a server, so it could not check that of a backend without a port.
+	// HAProxy checks the strength of a certificate only for a server, so it could not do that for a backend without a port.
 	if hasPort && !isPlain {
 		tls.Certificate = certificate
 	}

@@ -52,7 +52,7 @@ func (r Route) IsSuspended() bool {
 // IsClosedByFault reports whether the route is closed until someone corrects an object. See model.Action.Status.
 func (r Route) IsClosedByFault() bool {
 	isInvalidRule := r.Object().Kind != model.KindIngress && !r.hasFlag("403")
-	return r.Backend == ClosedBackend && (r.flags == "" || isInvalidRule)
+	return r.Backend == ClosedBackend && (r.flags == "" || r.IsSuspended() || isInvalidRule)
 }
 
 // AwaitsBackend reports whether the route is suspended until its Service exists, or until a grant permits it.

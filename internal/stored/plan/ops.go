@@ -166,11 +166,11 @@ func sectionsMatchRecords(p *Plan) bool {
 	})
 }
 
-// sharedSections returns sections without blank lines and without the backends that other does not have.
+// sharedSections returns sections without blank lines, the ClientStore, and the backends that other does not have.
 func sharedSections(sections []Section, other *Plan) []Section {
 	return slices.DeleteFunc(slices.Clone(sections), func(s Section) bool {
 		if s.Kind != SectionBackend {
-			return s == blankLine
+			return s == blankLine || s.IsClientStore()
 		}
 		_, exists := other.Backends[s.Name]
 		return !exists

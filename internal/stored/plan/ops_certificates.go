@@ -134,6 +134,7 @@ type CRTListUse struct {
 // It omits a list if one of its listeners has other certificates too, or if the configuration uses the file in another
 // way. With crt-base or crt-store it returns nil, because the lines then need not name files relative to the configuration.
 func FindCRTLists(config []byte) map[string]CRTListUse {
+	config = WithoutClientStore(config)
 	for _, directive := range []string{"crt-base", "crt-store"} {
 		for words := range linesContaining(config, directive) {
 			if words[0] == directive {

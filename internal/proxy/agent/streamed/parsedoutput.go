@@ -89,9 +89,6 @@ func (o *ParsedOutput) fill(serversOf func(backend string) endpoints.Answer, cac
 			for _, s := range servers(answer) {
 				fmt.Fprintf(&text, "    server %s %s\n", s.name, s.arguments(settings))
 			}
-			if text.Len() == 0 && o.references[name].HasClientCertificate() {
-				fmt.Fprintf(&text, "    server %s %s disabled\n", certificateHolder.name, certificateHolder.arguments(settings))
-			}
 
 			lines = serverLines{answer: answer, settings: settings, text: text.String()}
 			cache[name] = lines
@@ -169,11 +166,6 @@ type server struct {
 	weight int
 	state  haproxy.ServerState
 }
-
-// certificateHolder is filled into a backend with a client certificate and no endpoints. HAProxy loads a certificate
-// only for a server, and "add server" reads no file, so the first pod would otherwise need a reload. The Updater deletes
-// the server like any unwanted one, and the certificate stays loaded.
-var certificateHolder = server{name: "srv-certificate", address: endpoints.NoneReadyAddress}
 
 // arguments returns the text after the name, both on a "server" line and in an "add server" command.
 func (s server) arguments(settings string) string {
