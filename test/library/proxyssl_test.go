@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -109,6 +110,7 @@ func TestProxySSL_RespondsLikeNginx(t *testing.T) {
 	stranger := newClientSecret(certificates.NewAuthority(t, "other"), "eve")
 
 	const nginxName, nginxSends, nginxVerifies = "proxy_ssl_name " + podName + ";", "proxy_ssl_server_name on;", "proxy_ssl_verify on;"
+	const allDirectives = nginxName + nginxSends + nginxVerifies
 	cases := []struct {
 		path        string
 		annotations []string
@@ -116,8 +118,11 @@ func TestProxySSL_RespondsLikeNginx(t *testing.T) {
 		// want is empty if the handshake must fail.
 		want string
 	}{
-		{"/mutual", []string{withClient, withPodName, sendsName, verifiesPods}, ann.directives(t) + nginxName + nginxSends + nginxVerifies, "<" + podName + " ann>"},
+		{"/mutual", []string{withClient, withPodName, sendsName, verifiesPods}, ann.directives(t) + allDirectives, "<" + podName + " ann>"},
 		{"/named", []string{withClient, withPodName, sendsName}, ann.directives(t) + nginxName + nginxSends, "<" + podName + " ann>"},
+		{"/snippet", []string{withClient, "configuration-snippet: '" + allDirectives + "'"}, ann.directives(t) + allDirectives, "<" + podName + " ann>"},
+		{"/no-secret", []string{"configuration-snippet: '" + nginxName + nginxSends + "'"}, nginxName + nginxSends, "<" + podName + " anonymous>"},
+		{"/snippet-ca", []string{"proxy-ssl-secret: stranger", "configuration-snippet: '" + allDirectives + "'"}, stranger.directives(t) + allDirectives, ""},
 		{"/unnamed", []string{withClient, withPodName}, ann.directives(t) + nginxName, "< ann>"},
 		{"/second", []string{"proxy-ssl-secret: shop/bob"}, bob.directives(t), "< bob>"},
 		{"/anonymous", []string{"proxy-ssl-server-name: 'off'"}, "", "< anonymous>"},
@@ -260,6 +265,12 @@ func TestProxySSL_ChangesNeedNoReloadAndFailNoRequest(t *testing.T) {
 				t.Errorf("the response in progress: got %q, %v", body, err)
 			}
 
+			s.deployInPlace("removed again", renewed)
+			s.await("no unused files", func() bool {
+				loaded := s.loadedFiles()
+				return !strings.Contains(loaded, plan.ClientCertificatePrefix) && !strings.Contains(loaded, plan.BackendCAPrefix)
+			})
+
 			// A worker that starts while the Service has no pods must load the certificate too.
 			s.sender.Set("shop", readyPods())
 			s.await("no pods", func() bool { return getFrom(t, "127.0.0.1", s.address(), "/").status == 503 })
@@ -274,6 +285,23 @@ func TestProxySSL_ChangesNeedNoReloadAndFailNoRequest(t *testing.T) {
 			}
 		})
 	}
+}
+
+// loadedFiles lists the worker's certificates and CAs.
+func (s mutualSite) loadedFiles() string {
+	s.t.Helper()
+	connection, err := new(net.Dialer).DialContext(s.t.Context(), "unix", filepath.Join(s.RunDir(), "master.sock"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer connection.Close()
+
+	_, _ = io.WriteString(connection, "@1 show ssl cert; @1 show ssl ca-file; quit\n")
+	listed, err := io.ReadAll(connection)
+	if err != nil || !bytes.Contains(listed, []byte("# filename")) {
+		s.t.Fatalf("listing the files: %q, %v", listed, err)
+	}
+	return string(listed)
 }
 
 // keepRequesting sends requests until stop is called, and fails the test unless all succeed.

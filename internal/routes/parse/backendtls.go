@@ -28,13 +28,13 @@ type backendTLS struct {
 	notApplied []error
 }
 
-// backendTLSAnnotations only store the Secret and the verification, which completeBackendTLS validates. An error in those
-// must not count as a typo, because holding the edit would keep sending requests to pods that are not verified.
+// backendTLSAnnotations only store the Secret and the verification, which completeBackendTLS validates. A Service that
+// asks for either closes its routes, because they have no effect there.
 var backendTLSAnnotations = []annotationGroup{
 	{
 		support: implemented, keys: []string{backendSecretKey},
 		description: "A Secret of the same namespace, with a client certificate for the pods, `ca.crt`, or both. See [TLS to pods](#tls-to-pods).",
-		onlyIf:      func(value string, i *networkingv1.Ingress) bool { return i != nil },
+		onlyIf:      func(_ string, i *networkingv1.Ingress) bool { return i != nil },
 		parse: func(s *settings, value string) error {
 			s.backendTLS.secret = value
 			return nil

@@ -88,6 +88,12 @@ var annotationDirectives = []directiveGroup{
 	{names: "grpc_buffer_size", maxArguments: 2, annotations: "proxy-buffer-size", convert: asLastArgument},
 	{names: "proxy_intercept_errors", maxArguments: 1, only: "off", annotations: "disable-proxy-intercept-errors", convert: trueIf("off"), setInEveryLocation: true},
 	{names: "limit_rate proxy_limit_rate", maxArguments: 1, annotations: "limit-rate"},
+	{names: "proxy_ssl_verify grpc_ssl_verify", maxArguments: 1, annotations: "proxy-ssl-verify"},
+	{names: "proxy_ssl_name grpc_ssl_name", maxArguments: 1, annotations: "proxy-ssl-name"},
+	{names: "proxy_ssl_server_name grpc_ssl_server_name", maxArguments: 1, annotations: "proxy-ssl-server-name"},
+	{names: "proxy_ssl_verify_depth grpc_ssl_verify_depth", maxArguments: 1, annotations: "proxy-ssl-verify-depth"},
+	{names: "proxy_ssl_ciphers grpc_ssl_ciphers", maxArguments: 1, annotations: "proxy-ssl-ciphers"},
+	{names: "proxy_ssl_protocols grpc_ssl_protocols", annotations: "proxy-ssl-protocols"},
 	{names: "port_in_redirect", maxArguments: 1, annotations: "use-port-in-redirects", convert: trueIf("on"), setInEveryLocation: true},
 	{names: "absolute_redirect", maxArguments: 1, annotations: "relative-redirects", convert: trueIf("off")},
 	{names: "satisfy", maxArguments: 1, annotations: "satisfy"},
@@ -160,11 +166,9 @@ var unsupportedDirectives = []directiveGroup{
 	{closes: true, description: "They change the request, or the address from which it comes.", names: "proxy_bind proxy_method proxy_set_body grpc_bind"},
 	{closes: true, description: "They rewrite the headers of responses.", names: "proxy_cookie_domain proxy_cookie_flags proxy_cookie_path proxy_redirect"},
 	{
-		closes: true, description: "They configure TLS to the pods.",
+		closes: true, description: "They name files or OpenSSL settings for TLS to the pods. Use [`proxy-ssl-secret`](annotations.md#tls-to-pods).",
 		names: `proxy_ssl_certificate proxy_ssl_certificate_key proxy_ssl_conf_command proxy_ssl_crl proxy_ssl_key_log proxy_ssl_password_file proxy_ssl_trusted_certificate
-			grpc_ssl_certificate grpc_ssl_certificate_key grpc_ssl_conf_command grpc_ssl_crl grpc_ssl_key_log grpc_ssl_password_file grpc_ssl_trusted_certificate
-			proxy_ssl_ciphers proxy_ssl_name proxy_ssl_protocols proxy_ssl_server_name proxy_ssl_verify proxy_ssl_verify_depth
-			grpc_ssl_ciphers grpc_ssl_name grpc_ssl_protocols grpc_ssl_server_name grpc_ssl_verify grpc_ssl_verify_depth`,
+			grpc_ssl_certificate grpc_ssl_certificate_key grpc_ssl_conf_command grpc_ssl_crl grpc_ssl_key_log grpc_ssl_password_file grpc_ssl_trusted_certificate`,
 	},
 }
 

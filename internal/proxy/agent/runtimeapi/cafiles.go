@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // caStore returns the CLI's name for the store that holds a CA file or a revocation list, and its PEM block type.
@@ -27,6 +28,13 @@ func caStore(file string) (store, blockType string) {
 func (c *Client) addCAFile(ctx context.Context, file string) error {
 	if !syntax.IsPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
+	}
+
+	// The file is named by its content, so one that is still loaded needs no update.
+	if c.reclaim(file) {
+		if shown, err := c.query(ctx, "show ssl ca-file "+file); err != nil || strings.HasPrefix(shown, "Filename: ") {
+			return err
+		}
 	}
 
 	content, err := c.Root.ReadFile(file)
@@ -72,11 +80,15 @@ func (c *Client) addCAFile(ctx context.Context, file string) error {
 	return err
 }
 
-// deleteCAFile unloads a CA file or revocation list. HAProxy refuses if a crt-list uses it.
+// deleteCAFile unloads a CA file or revocation list. HAProxy refuses if a crt-list or a server with a client certificate uses it.
 func (c *Client) deleteCAFile(ctx context.Context, file string) error {
 	if !syntax.IsPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
 	}
+	if plan.IsBackendCA(file) {
+		return c.removeBackendFile(ctx, file)
+	}
+
 	store, _ := caStore(file)
 	return c.exec(ctx, "del ssl "+store+" "+file, "CA file '"+file+"' deleted!", "CRL file '"+file+"' deleted!")
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -207,8 +206,7 @@ func (c *Client) addCertificate(ctx context.Context, file string) error {
 	return c.storeCertificate(ctx, file)
 }
 
-// deleteCertificate unloads a certificate. HAProxy refuses if a listener or server still uses it. A client
-// certificate therefore drains like the servers that have presented it.
+// deleteCertificate unloads a certificate. HAProxy refuses if a listener or server still uses it.
 func (c *Client) deleteCertificate(ctx context.Context, file string) error {
 	loaded, err := c.checkCertificate(ctx, file)
 	if err != nil {
@@ -217,13 +215,10 @@ func (c *Client) deleteCertificate(ctx context.Context, file string) error {
 	if err := checkLoadedOnce(loaded, file); err != nil {
 		return err
 	}
-	if !plan.IsClientCertificate(file) {
-		return c.exec(ctx, "del ssl cert "+file, "Certificate '"+file+"' deleted!")
+	if plan.IsClientCertificate(file) {
+		return c.removeBackendFile(ctx, file)
 	}
-
-	c.Draining[file] = DrainingObject{Since: time.Now()}
-	_, err = c.deleteWithinBudget(ctx, file)
-	return err
+	return c.exec(ctx, "del ssl cert "+file, "Certificate '"+file+"' deleted!")
 }
 
 // checkCertificate verifies that a certificate consists of this file alone, and that no transaction

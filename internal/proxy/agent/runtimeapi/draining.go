@@ -25,7 +25,7 @@ const (
 	maxSweepDelay = time.Minute
 )
 
-// DrainingObject is a removed server or backend that still has requests, or the client certificate of such a server.
+// DrainingObject is a removed server or backend that still has requests, or a file of such a server.
 //
 // HAProxy cannot delete an object that is in use. An update therefore stops new requests to it, and tries to delete it.
 // What remains goes into a map, keyed by "backend/server", "backend" or a path, until Sweep deletes it or an update adds it again.
@@ -102,7 +102,7 @@ func excessDraining(objects map[string]DrainingObject, limit int) []string {
 }
 
 func namesServer(name string) bool {
-	return strings.Contains(name, "/") && !plan.IsClientCertificate(name)
+	return strings.Contains(name, "/") && !plan.IsBackendFile(name)
 }
 
 // OwnerOf returns the first part of the name of a backend or a "backend/server". In the Ingress
@@ -114,7 +114,7 @@ func OwnerOf(name string) string {
 	return name
 }
 
-// tryDelete deletes a server that is in maintenance, a backend that is unpublished or a client certificate. It returns
+// tryDelete deletes a server that is in maintenance, a backend that is unpublished or a file of servers. It returns
 // false if the object is still in use.
 func (c *Client) tryDelete(ctx context.Context, name string) (bool, error) {
 	deleted, err := c.sendDelete(ctx, name)
@@ -135,6 +135,9 @@ func (c *Client) sendDelete(ctx context.Context, name string) (bool, error) {
 	case plan.IsClientCertificate(name):
 		command = "del ssl cert "
 		success = "Certificate '" + name + "' deleted!"
+	case plan.IsBackendCA(name):
+		command = "del ssl ca-file "
+		success = "CA file '" + name + "' deleted!"
 	}
 
 	response, err := c.query(ctx, command+name)
@@ -163,6 +166,15 @@ func (c *Client) removeBackend(ctx context.Context, backend string) error {
 	deleted, err := c.deleteWithinBudget(ctx, backend)
 	if err == nil && !deleted {
 		c.Draining[backend] = DrainingObject{Since: time.Now(), Settings: c.committedServers().settings(backend)}
+	}
+	return err
+}
+
+// removeBackendFile unloads a client certificate or a CA file, now or after the last server that uses it.
+func (c *Client) removeBackendFile(ctx context.Context, file string) error {
+	deleted, err := c.tryDelete(ctx, file)
+	if err == nil && !deleted {
+		c.Draining[file] = DrainingObject{Since: time.Now()}
 	}
 	return err
 }

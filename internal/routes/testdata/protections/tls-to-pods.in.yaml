@@ -250,6 +250,33 @@ spec:
   - {host: x.example, http: {paths: [{path: /}]}}
 ---
 kind: Case
+name: directives
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: grpc
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: GRPCS
+    nginx.ingress.kubernetes.io/proxy-ssl-secret: client
+    nginx.ingress.kubernetes.io/configuration-snippet: 'grpc_ssl_verify on; grpc_ssl_name web.internal;'
+spec:
+  rules:
+  - {host: x.example, http: {paths: [{path: /grpc}]}}
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: contradiction
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    nginx.ingress.kubernetes.io/proxy-ssl-verify: 'on'
+    nginx.ingress.kubernetes.io/configuration-snippet: 'grpc_ssl_verify off;'
+spec:
+  rules:
+  - {host: x.example, http: {paths: [{path: /contradiction}]}}
+---
+kind: Case
 name: the annotations of a Service
 ---
 kind: Service
