@@ -46,6 +46,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.completeSnippets(source, options)
 	p.completeBackendTLS(source)
 	p.complete(&merged)
+	p.overruledHeaders = d.BindHeaders(p.traffic.Headers)
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]
 	p.completeCustomErrors(options.ErrorPages, customErrorsAreOwn)
 

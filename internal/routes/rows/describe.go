@@ -310,6 +310,8 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 	r := &DescribedRoute{Name: host + path, Host: host, Start: path, Kind: model.Segments, Settings: Values{}}
 	switch file {
 	case prefixMap:
+	case PassthroughMap:
+		r.Name += " (ssl-passthrough)"
 	case hostsMap:
 		r.Kind = model.Fallback
 		r.Name += " (default backend)"
@@ -458,6 +460,8 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		shown = r.describeTimeout(row.Value)
 	case "body-size":
 		shown = describeSize(row.Value)
+	case "expires":
+		shown, _, _ = strings.Cut(row.Value, "|")
 	case "cookie-domain":
 		shown = strings.TrimPrefix(row.Value, "; Domain=")
 	case "external":
