@@ -166,6 +166,8 @@ func (p *passthroughs) checkHost(site *model.Site, root *model.Route, namespace 
 			"remove that if the pods enforce it, or move it to another host and Service", bypassed.From.Object, bypassed.Site.Host)
 	case root.Action.Kind != model.Forward, root.Action.ExternalName != "", root.From.Namespace != namespace:
 		return errors.New("the path / does not lead to the pods of a Service; remove its redirect or fixed response, or use a Service with endpoints")
+	case root.Action.Backend.Verification != nil:
+		return errors.New("the proxy cannot enforce proxy-ssl-verify on a connection that passes through; remove one of the two annotations")
 	case hasSourceList && len(p.options.TrustedProxies) > 0:
 		return errors.New("its source list applies to the address that a trusted proxy sends in a header; " +
 			"let the pods enforce the list, or use a fleet without spec.ingress.listeners.trustedProxies")

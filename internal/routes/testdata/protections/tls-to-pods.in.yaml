@@ -431,6 +431,25 @@ kind: Secret
 metadata: {namespace: a, name: client, labels: {certificate: client, state: held}}
 ---
 kind: Case
+name: verification needs decryption
+---
+kind: Options
+tenants: {passthroughNamespaces: [a]}
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: site
+  annotations:
+    nginx.ingress.kubernetes.io/ssl-passthrough: 'true'
+    nginx.ingress.kubernetes.io/proxy-ssl-secret: client
+    nginx.ingress.kubernetes.io/proxy-ssl-verify: 'on'
+    nginx.ingress.kubernetes.io/proxy-ssl-name: web.internal
+spec:
+  rules:
+  - {host: x.example, http: {paths: [{path: /}]}}
+---
+kind: Case
 name: locked verification
 ---
 kind: Options
