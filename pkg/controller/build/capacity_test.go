@@ -272,6 +272,13 @@ func hostileApplications(seed uint64) func(int) application {
 		case 9:
 			a.annotations = map[string]string{"default-backend": a.services[0], "canary-by-header": text(lower, 64), "canary-by-header-pattern": text(mixed, length)}
 		}
+		if seed%100 == 84 {
+			a.secret = names(1)[0]
+			a.annotations = map[string]string{
+				"backend-protocol": "GRPCS", "proxy-ssl-secret": a.secret, "proxy-ssl-verify": "on", "proxy-ssl-name": strings.Join(names(oneOf(1, 3)), "."),
+				"affinity": "cookie", "default-backend": a.services[0], "canary-by-header": "a",
+			}
+		}
 		if seed%20 == 17 {
 			rules := list(oneOf(1, 8), func() string {
 				return "rewrite /" + text(mixed, oneOf(2, 200)) + "(.*) /" + text(mixed+"&", oneOf(1, 400)) + []string{"$1 break;", "$1 redirect;", "$uri redirect;"}[oneOf(0, 1, 2)]
@@ -300,7 +307,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680, 2000, 2002, 2005, 2009, 2017}) {
+	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 84, 170, 184, 187, 284, 1680, 2000, 2002, 2005, 2009, 2017}) {
 		f.Add(seed, false, false)
 		f.Add(seed, true, false)
 	}
