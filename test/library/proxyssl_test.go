@@ -132,7 +132,7 @@ func TestProxySSL_RespondsLikeNginx(t *testing.T) {
 	}
 
 	objects := servingYAML(int(pod.Port()), "{addresses: [127.0.0.1]}") + ann.yaml("client") + bob.yaml("bob") + stranger.yaml("stranger")
-	locations := ""
+	locations := "proxy_ssl_session_reuse off;" // or nginx would resume the session of another location, with its certificate
 	for _, tc := range cases {
 		objects += annotatedYAML(tc.path, append(tc.annotations, overHTTPS)...)
 		locations += fmt.Sprintf("location %s { proxy_pass https://%s; %s }\n", tc.path, pod, tc.directives)
@@ -256,6 +256,10 @@ func TestProxySSL_ChangesNeedNoReloadAndFailNoRequest(t *testing.T) {
 			// The response in progress keeps the certificate loaded.
 			s.deployInPlace("removed", renewed)
 			s.expectClient("removed", "anonymous")
+			if loaded := s.loadedFiles(); !strings.Contains(loaded, plan.ClientCertificatePrefix) {
+				t.Errorf("the worker has only these files: %q", loaded)
+			}
+
 			s.deployInPlace("returned", newClientSecret(ca, "returned"), mutual...)
 			s.moveTo(startMutualApp(t, ca, nil))
 			s.expectClient("new pod", "returned")
@@ -298,8 +302,8 @@ func (s mutualSite) loadedFiles() string {
 
 	_, _ = io.WriteString(connection, "@1 show ssl cert; @1 show ssl ca-file; quit\n")
 	listed, err := io.ReadAll(connection)
-	if err != nil || !bytes.Contains(listed, []byte("# filename")) {
-		s.t.Fatalf("listing the files: %q, %v", listed, err)
+	if err != nil {
+		s.t.Fatal(err)
 	}
 	return string(listed)
 }
