@@ -128,8 +128,8 @@ var annotationTable = slices.Concat(implementedAnnotations, ignorableAnnotations
 
 var unsupportedAnnotations = []annotationGroup{
 	{
-		support: unsupported, description: "Web application firewalls, TLS policies, and headers from a ConfigMap.",
-		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers custom-headers auth-proxy-set-headers"),
+		support: unsupported, description: "Web application firewalls and TLS policies.",
+		keys: keys(ingressNginx, "modsecurity-snippet stream-snippet ssl-ciphers"),
 	},
 	{
 		support: unsupported, description: "Authentication, including external authentication and client certificates.",

@@ -55,6 +55,7 @@ type meter struct {
 func sizeOf(d *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
 	m := meter{Size: Size{StoredBytes: len(d.Name)}, filters: sets.New[string](), defaults: &options.Defaults}
 	m.addAnnotations(d)
+	m.addResponses(d)
 	m.addDefaults(d, &options.Defaults)
 	m.addBackendTLS(d, rules)
 	sites := sets.New[model.SiteName]()
@@ -119,6 +120,7 @@ func (m *meter) addAnnotations(d *Declaration) {
 	const escapedBytes = 7
 	idBytes := len(d.Namespace) + len(d.RowName())
 	m.routeValueBytes = fixedBytes + len(d.Namespace) + 3*idBytes
+	m.addHeaderConfigMaps(d)
 	declared, _ := withDirectives(d.Meta.Annotations)
 	for key, value := range declared {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {

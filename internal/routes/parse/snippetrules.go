@@ -28,6 +28,8 @@ type snippetRule struct {
 	destination
 	// precedence orders locations, the highest first.
 	precedence int
+	// isUnlogged is true for a location with "access_log off".
+	isUnlogged bool
 }
 
 // everyPath is the match of a return outside any location. It is compared by its pointer.
@@ -75,6 +77,9 @@ type block struct {
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
+	responseEdits         responseDirectives
+	// isUnlogged is true after "access_log off".
+	isUnlogged bool
 	// expiry is nil without an expires directive.
 	expiry *model.Expiry
 	// unsentText says why the text of a refusal is not sent.
@@ -102,7 +107,7 @@ func (b *block) parse(text string, kind blockKind) error {
 		err = fmt.Errorf("several directives are unusable (%s), of which %w", textutil.List(names, maxListedDirectives), err)
 	}
 	if err != nil {
-		*b = block{}
+		*b = block{isUnlogged: b.isUnlogged} // the requests for a closed route have the same tokens
 		if testsMethod(directives) {
 			err = fmt.Errorf("%w; to restrict methods, ask the operator for a rule in spec.ingress.requestRules, and to answer preflight requests, set enable-cors", err)
 		}

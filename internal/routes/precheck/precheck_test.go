@@ -88,6 +88,10 @@ func deploy(t testing.TB, settings string, ingresses ...*networkingv1.Ingress) (
 			in.Services = append(in.Services, standin.Service(all))
 			continue
 		}
+		if name.Kind == "ConfigMap" {
+			in.Secrets = append(in.Secrets, secrets.FromConfigMap(name.Namespace, name.Name, "", map[string]string{"X-A": "b"}))
+			continue
+		}
 
 		secret, err := standin.Secret(all, in.Now)
 		if err != nil {
@@ -144,6 +148,7 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "typo after a reinstall", edit: ingress(shop, typo), old: recreated, want: KindClosed},
 		{name: "typo that removes a path", edit: ingress(shop+"a", typo), old: served, want: KindClosed},
 		{name: "typo in tuning", edit: ingress(shop, "proxy-body-size=big"), old: served, want: KindHeld},
+		{name: "unsupported rewrite of cookies", edit: ingress(shop, "proxy-cookie-path=~."), old: served, want: KindDiffers},
 		{name: "typo in a directive", edit: ingress(shop, "configuration-snippet=client_max_body_size big;"), old: served, want: KindDiffers, text: "client_max_body_size"},
 		{name: "unsupported expires", edit: ingress(shop, "configuration-snippet=expires @15h;"), old: served, want: KindClosed, text: "expires"},
 		{name: "typo in new tuning", edit: ingress("web/new new.example.org/", "proxy-body-size=big"), want: KindDiffers},
@@ -232,6 +237,9 @@ func TestCheck_NoOrderOfWorkingSiteWarns(t *testing.T) {
 		}},
 		"one Secret for passwords and a CA": {site: []*networkingv1.Ingress{
 			ingress(main+" tls:tls:shop.example.org", "auth-type=basic", "auth-secret=both", "auth-tls-secret=web/both"), ingress("web/api shop.example.org/api"),
+		}},
+		"headers from ConfigMaps": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org", "custom-headers=web/headers", "auth-url=http://login/", "auth-proxy-set-headers=login"),
 		}},
 		"wildcard, redirect and challenge": {site: []*networkingv1.Ingress{
 			ingress(main, "from-to-www-redirect=true"), ingress("web/all *.example.org/"), ingress("web/solver shop.example.org/.well-known/acme-challenge/token"),
