@@ -57,6 +57,7 @@ func sizeOf(d *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 	m.addAnnotations(d)
 	m.addResponses(d)
 	m.addDefaults(d, &options.Defaults)
+	m.addBackendTLS(d, rules)
 	sites := sets.New[model.SiteName]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
 	for _, rule := range rules {
