@@ -124,6 +124,7 @@ func TestPreview_Verdicts(t *testing.T) {
 			settings: "tenants: {externalNames: {namespaces: [a], allowedNetworks: [10.96.0.0/12]}}", want: "1 a=refused ExternalName",
 		},
 		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
+		{name: "alias", objects: sibling("/", "server-alias: y.example"), want: "0 b=works"},
 		{name: "noticeable key", objects: sibling("/", "server-alias: '*.y.example'"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "snippet", objects: sibling("/", "configuration-snippet: 'hunter2 hunter2;'"), want: "1 b=refused AnnotationInvalid"},
 		{name: "no paths", objects: strings.Replace(plainIngress, "rules: [", "rules: [{host: y.example, http: {}}, ", 1), want: "1 a=refused PathUnsupported"},
