@@ -27,12 +27,16 @@ type settings struct {
 	cors      cors
 	delivery  delivery
 	redirects redirects
+	responses responses
 	aliases   string // the value of server-alias
 	rewrite   rewrite
 	snippets  snippets
 	standby   string // the Service in the default-backend annotation
 
 	customErrors customErrors
+
+	// customHeaders is the value of the annotation custom-headers.
+	customHeaders string
 }
 
 var implementedAnnotations = slices.Concat(
@@ -45,9 +49,11 @@ var implementedAnnotations = slices.Concat(
 	into(bodySizeAnnotations, func(s *settings) *bodySize { return &s.bodySize }),
 	into(corsAnnotations, func(s *settings) *cors { return &s.cors }),
 	into(deliveryAnnotations, func(s *settings) *delivery { return &s.delivery }),
+	into(responsesAnnotations, func(s *settings) *responses { return &s.responses }),
 	into(customErrorsAnnotations, func(s *settings) *customErrors { return &s.customErrors }),
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
+	into(customHeadersAnnotations, func(s *settings) *string { return &s.customHeaders }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
 	into(serverAliasAnnotations, func(s *settings) *string { return &s.aliases }),
 	into(splitAnnotations, func(s *settings) *string { return &s.standby }),
