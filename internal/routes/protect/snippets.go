@@ -143,7 +143,7 @@ func (p *protector) reserveCopy(s *site, r, directive *model.Route) (fits bool) 
 		bytes += 2 * len(*directive.Action.Text)
 	}
 
-	p.siblings.uncountedBytes[r.From.Namespace] += bytes
+	p.siblings.uncountedBytes[r.From.Namespace] += s.withAliases(bytes)
 	if p.siblings.uncountedBytes[r.From.Namespace] <= maxUncountedBytes {
 		return true
 	}
