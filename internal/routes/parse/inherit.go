@@ -45,6 +45,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
 	p.checkConfigMapNames(source.Namespace)
 	p.completeSnippets(source, options)
+	p.completeBackendTLS(source)
 	p.complete(&merged)
 	p.overruledHeaders = d.BindHeaders(p.traffic.Headers)
 	p.completeResponseRewrites(options)
@@ -63,6 +64,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 
 	p.out.Protections = p.protections(source)
 	p.out.own = p.ownChecksOf(own)
+	p.out.BackendTLS = p.traffic.BackendTLS
 	p.out.Inherited = d.ForOperator()
 	if !isACMESolver {
 		p.inheritProtections(d, own)
