@@ -141,11 +141,12 @@ const maxCopiedBytes = 64 << 10
 // reserveCopies counts one more row for each of some routes, and extraBytes, on behalf of a directive of a server-snippet.
 // Package admit cannot count those. If there is no room, it reports a problem and returns false.
 func (p *protector) reserveCopies(s *site, directive *model.Route, extraBytes int, routes ...*model.Route) (fits bool) {
-	total := p.copiedBytes[directive.From.Namespace] + extraBytes
+	bytes := extraBytes
 	for _, r := range routes {
-		total += rowSize(s, r.From.Object, r.Path) + len(rows.ExpressionOf(r.Path).Pattern)
+		bytes += rowSize(s, r.From.Object, r.Path) + len(rows.ExpressionOf(r.Path).Pattern)
 	}
 
+	total := p.copiedBytes[directive.From.Namespace] + s.withAliases(bytes)
 	if total > maxCopiedBytes {
 		p.problems.Report(directive.From, model.ReasonPathUnsupported,
 			"host %s: requests get 403, because the namespace's server-snippets apply to too many paths; use a configuration-snippet in each Ingress", s.Name)
