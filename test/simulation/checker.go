@@ -6,9 +6,8 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// checker observes a schedule and reports violations of its invariants. Its methods are not called
-// concurrently: onChange runs under the store's lock, and the simulation releases only one network
-// item at a time.
+// checker observes a schedule and reports violations of its invariants. All methods but onRestore run
+// under the fleet's lock, so they must not take it again or call the API server.
 type checker interface {
 	// onChange is called for every change that the API server commits.
 	onChange(c fakeapi.Change)
@@ -18,7 +17,7 @@ type checker interface {
 	onReply(request *item, body []byte)
 	// onApply is called when an apply reaches its pod.
 	onApply(process, pod string, m *api.Manifest)
-	// onLoad is called when a pod loads an output. The fleet's lock is held.
+	// onLoad is called when a pod loads an output.
 	onLoad(l load)
 	// onAcknowledge is called when a successful apply result reaches its process.
 	onAcknowledge(process string, m *api.Manifest)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"reflect"
 	"strings"
-	"sync"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
@@ -23,8 +22,6 @@ type latchChecker struct {
 	noopChecker
 	w *world
 
-	// mu is needed because one process can send a request while the store commits another's.
-	mu sync.Mutex
 	// ordinary holds the versions of the template's ordinary (non-checkpoint) HAProxyCfg, by
 	// resourceVersion.
 	ordinary map[string]*v1alpha1.HAProxyCfg
@@ -34,8 +31,6 @@ type latchChecker struct {
 }
 
 func (c *latchChecker) onChange(change fakeapi.Change) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if change.GVR.Resource == resourceOutputs && change.Name == checkpoint.OrdinaryName(templateName) {
 		cfg := decode[v1alpha1.HAProxyCfg](change.JSON)
 		c.ordinary[cfg.ResourceVersion] = cfg
@@ -68,8 +63,6 @@ func (c *latchChecker) onChange(change fakeapi.Change) {
 }
 
 func (c *latchChecker) onSend(i *item) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	step, blocked := c.blocked[i.process]
 	if blocked && step < c.w.step() && i.class == classWrite && isPublication(i) && !c.onlyEntries(i) {
 		c.w.violate(invariantLatch, "%s sent %q while rendering was blocked", i.process, i.target)

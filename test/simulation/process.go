@@ -73,9 +73,9 @@ func (w *world) start(pod string) *process {
 	ctx, stop := context.WithCancel(klog.NewContext(context.Background(), w.logger(p.name)))
 	p.stop = stop
 	// A process that started in the same step may already be sending, and the checkers then read the list.
-	w.sending.Lock()
+	w.fleetMu.Lock()
 	w.processes = append(w.processes, p)
-	w.sending.Unlock()
+	w.fleetMu.Unlock()
 	go func() {
 		defer close(p.done)
 		p.err = c.Work(ctx)

@@ -3,7 +3,6 @@ package simulation
 import (
 	"fmt"
 	"slices"
-	"sync"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 
@@ -20,8 +19,6 @@ type retentionChecker struct {
 	pointers *pointerChecker
 	before   []checkpoint.Pointer
 
-	// mu guards the maps, because a process can send a request while the store commits another.
-	mu sync.Mutex
 	// lastRead has, by process, the checksum of the intent that its publisher last read.
 	lastRead map[string]string
 	// readBefore has the value of lastRead at the time that a process sent a pointer list.
@@ -39,8 +36,6 @@ func (c *retentionChecker) onReply(request *item, body []byte) {
 	if request.component != "publish" || request.target != "get leases "+retainedName {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.lastRead[request.process] = convert.RetainedLease(decode[coordinationv1.Lease](body)).Intent.Value.Checksum
 }
 
@@ -50,8 +45,6 @@ func (c *retentionChecker) onSend(i *item) {
 		return
 	}
 	pointers, _ := convert.PointersAndPods(sent)
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.readBefore[pointerWrite{i.process, fmt.Sprint(pointers)}] = c.lastRead[i.process]
 }
 
@@ -83,8 +76,6 @@ func (c *retentionChecker) onChange(change fakeapi.Change) {
 // The result of such a write is the same as if it had arrived first, because a render relies on no earlier checkpoint
 // of its output. A rollback does.
 func (c *retentionChecker) isOvertakenByRender(write pointerWrite) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	read := c.readBefore[write]
 	return read != "" && read != c.w.leases.intent().Checksum && isRendered(c.w.leases.intents)
 }

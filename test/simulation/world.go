@@ -62,8 +62,8 @@ type world struct {
 	mu      sync.Mutex
 	history history
 	fleet   map[string]*agent // Keyed by address.
+	// fleetMu guards the agents and the checkers. The store's lock may be held when it is taken, but not the reverse.
 	fleetMu sync.Mutex
-	sending sync.Mutex
 	pods    int
 	// processes holds every process that was started, in order.
 	processes []*process
@@ -190,9 +190,7 @@ func (w *world) onChange(c fakeapi.Change) {
 	if w.verbose && c.GVR.Resource != "events" {
 		w.note("   stored %s %s %s by %s%s", c.Type, c.GVR.Resource, c.Name, c.Client, leaseText(c))
 	}
-	for _, check := range w.checkers {
-		check.onChange(c)
-	}
+	w.notify(func(check checker) { check.onChange(c) })
 }
 
 func leaseText(c fakeapi.Change) string {
@@ -212,20 +210,21 @@ func leaseText(c fakeapi.Change) string {
 		r.Epoch, r.PlanID, r.Holder, r.Active != nil, r.Inputs.Template, r.Inputs.Index, r.Inputs.Proven != nil, r.Canary)
 }
 
-// onSend passes a request to the checkers. It needs a lock, because a process can send concurrent
-// requests in one step.
-func (w *world) onSend(i *item) {
-	w.sending.Lock()
-	defer w.sending.Unlock()
+// notify calls each checker under the fleet's lock, because processes and their workers act concurrently within one step.
+func (w *world) notify(call func(checker)) {
+	w.fleetMu.Lock()
+	defer w.fleetMu.Unlock()
 	for _, check := range w.checkers {
-		check.onSend(i)
+		call(check)
 	}
 }
 
+func (w *world) onSend(i *item) {
+	w.notify(func(check checker) { check.onSend(i) })
+}
+
 func (w *world) onReply(request *item, body []byte) {
-	for _, check := range w.checkers {
-		check.onReply(request, body)
-	}
+	w.notify(func(check checker) { check.onReply(request, body) })
 }
 
 func (w *world) onApply(process, pod string, m *api.Manifest) {
@@ -242,9 +241,7 @@ func (w *world) onLoad(l load) {
 }
 
 func (w *world) onAcknowledge(process string, m *api.Manifest) {
-	for _, check := range w.checkers {
-		check.onAcknowledge(process, m)
-	}
+	w.notify(func(check checker) { check.onAcknowledge(process, m) })
 }
 
 func (w *world) onStaleEpoch(process string, m *api.Manifest) {
