@@ -18,7 +18,7 @@ import (
 
 // portable matches the implemented annotations that work on every kind of route. The others select or rewrite routes,
 // apply to a whole host, or have a counterpart in the Gateway API.
-var portable = regexp.MustCompile(`/(\w+-source-range|auth-.*|enable-global-auth|satisfy|limit-.*|(proxy|client-max)-body-size|proxy-(read|send)-timeout|backend-protocol|force-ssl-redirect)$`)
+var portable = regexp.MustCompile(`/(\w+-source-range|auth-.*|enable-global-auth|satisfy|limit-.*|(proxy|client-max)-body-size|proxy-(read|send)-timeout|proxy-redirect-.*|proxy-cookie-.*|enable-access-log|backend-protocol|force-ssl-redirect)$`)
 
 // forConnections matches those of them that work on a TLSRoute, or that turn off a default which would close it.
 var forConnections = regexp.MustCompile(`/(\w+-source-range|enable-global-auth|satisfy|limit-.*)$`)
@@ -60,16 +60,21 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 	}
 
 	waived := splitList(source.Annotations[AnnotationWaiver])
-	var refused, notApplied []string
+	var refused, notApplied, ignored []string
 	for _, key := range slices.Sorted(maps.Keys(source.Annotations)) {
 		if !isImplemented(key) || isPortable(d.Kind, key) || slices.Contains(waived, key) {
 			continue
 		}
 
 		delete(source.Annotations, key)
-		if d.Kind == model.KindTLSRoute && !affectsAccess(key) {
+		switch {
+		case isBackendTLS(key) && securesBackend(key, d.Meta.Annotations[key]):
+			refused = append(refused, key)
+		case isBackendTLS(key):
+			ignored = append(ignored, key)
+		case d.Kind == model.KindTLSRoute && !affectsAccess(key):
 			notApplied = append(notApplied, key)
-		} else {
+		default:
 			refused = append(refused, key)
 		}
 	}
@@ -77,6 +82,9 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 	p := parser{out: d, hasTLS: func(string) bool { return false }}
 	p.parseWithDefaults(&source, onlyChallenges && hasOnlyChallenges(&source), options)
 	p.unsupported = append(p.unsupported, refused...)
+	p.ignored = append(p.ignored, ignored...)
+	p.traffic.BackendTLS = nil // a default does not apply, because routes have BackendTLSPolicies
+	d.BackendTLS = nil
 	d.Closed = p.closes()
 	d.Problems = p.problems(d.At(AnnotationsField), d.Object)
 	if len(notApplied) > 0 {

@@ -18,6 +18,8 @@ type Cost struct {
 	// Challenges has the host of each path for an ACME challenge. Lasting is Size without those paths.
 	Challenges []string
 	Lasting    Size
+	// Hosts has what each alias of a host adds for the routes of this Ingress. It is not part of Size.
+	Hosts map[string]HostCost
 }
 
 // ChallengeSize returns the part of Size that the ACME challenges take.
@@ -132,6 +134,7 @@ func CostOf(d *Declaration, options *Options) Cost {
 	cost.Lasting = cost.Size
 
 	lastingRules, challenges := separateChallenges(d.Rules)
+	cost.Hosts = hostCostsOf(d, lastingRules, options)
 	if len(challenges) == 0 {
 		return cost
 	}
@@ -143,6 +146,8 @@ func CostOf(d *Declaration, options *Options) Cost {
 	if cost.Routes-lastingSize.Routes <= maxChallengeRoutes*len(challenges) {
 		cost.Challenges = challengeHosts(challenges)
 		cost.Lasting = lastingSize
+	} else {
+		cost.Hosts = hostCostsOf(d, d.Rules, options)
 	}
 
 	return cost
@@ -152,16 +157,19 @@ func CostOf(d *Declaration, options *Options) Cost {
 // policies that name the same CAs share a file. The keywords of the servers are assumed to double the backend of each
 // target. The hostname is added twice, because it is in both the configuration and the plan.
 func BackendTLSCost(targets int, hostname string, cas []model.Object) Cost {
-	var files []SecretUse
-	for at, source := range cas {
-		files = append(files, SecretUse{Object: source, Form: fmt.Sprint("backend CA ", at, cas)})
-	}
-
+	files := backendCAUses(cas)
 	perTarget := backendSize.Add(Size{StoredBytes: 2 * len(hostname), PlanBytes: 2 * len(hostname)})
 	size := Size{}.Plus(targets, perTarget)
 	size.PackedBytes = size.StoredBytes
 	size.Routes = max(len(cas), routesByBytes(size, files))
 	return Cost{Size: size, Lasting: size, Secrets: files}
+}
+
+func backendCAUses(cas []model.Object) (files []SecretUse) {
+	for at, source := range cas {
+		files = append(files, SecretUse{Object: source, Form: fmt.Sprint("backend CA ", at, cas)})
+	}
+	return files
 }
 
 // separateChallenges returns the rules without their ACME challenges, and the site of each challenge. cert-manager either
@@ -191,7 +199,7 @@ func challengeHosts(sites []model.SiteName) (hosts []string) {
 }
 
 func secretUses(d *Declaration, options *Options) []SecretUse {
-	uses := sets.New[SecretUse]()
+	uses := sets.New(backendTLSUses(d.BackendTLS)...)
 	for _, entry := range d.TLS {
 		if entry.Secret != "" {
 			uses.Insert(SecretUse{Object: entry.Object()})

@@ -23,15 +23,17 @@ import (
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bool, options *Options) {
 	d := &options.Defaults
 
-	// 1. Merge the traffic defaults into a copy of the annotations.
+	// 1. Merge the snippets' directives, and then the traffic defaults, into a copy of the annotations.
+	declared, directives := withDirectives(source.Annotations)
 	merged := *source
-	merged.Annotations, p.out.invalidTuning = withoutInvalidTuning(source.Annotations, d.Locked)
+	merged.Annotations, p.out.invalidTuning = withoutInvalidTuning(declared, d.Locked, &directives)
 	own := ownAnnotationsOf(merged.Annotations)
 	overruled := d.dropOutranking(merged.Annotations, own)
 	overruled = append(overruled, d.copyTrafficDefaults(merged.Annotations, own)...)
 
 	// 2. Parse the result.
-	p.annotations = parseAnnotations(merged.Annotations, source)
+	p.annotations = annotations{directives: directives, invalid: directives.conflicts}
+	p.parse(merged.Annotations, source)
 	p.ignoreFittingBuffers(merged.Annotations, int(options.Limits.MaxHeaderBytes))
 	p.overruled = overruled
 	for _, t := range p.out.invalidTuning {
@@ -41,8 +43,14 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.enforceLockedTimeouts(d)
 	p.traffic.BufferBody = p.delivery.buffers && !d.Parsed.BufferBody
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
+	p.checkConfigMapNames(source.Namespace)
 	p.completeSnippets(source, options)
+	p.completeBackendTLS(source)
 	p.complete(&merged)
+	p.overruledHeaders = d.BindHeaders(p.traffic.Headers)
+	p.completeResponseRewrites(options)
+	p.completeAccessLog(options)
+	p.out.Unlogged = p.traffic.Unlogged
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]
 	p.completeCustomErrors(options.ErrorPages, customErrorsAreOwn)
 
@@ -56,6 +64,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 
 	p.out.Protections = p.protections(source)
 	p.out.own = p.ownChecksOf(own)
+	p.out.BackendTLS = p.traffic.BackendTLS
 	p.out.Inherited = d.ForOperator()
 	if !isACMESolver {
 		p.inheritProtections(d, own)
@@ -96,6 +105,8 @@ func hasOrdinaryPath(rule networkingv1.IngressRule) bool {
 var outrankedBy = map[string]string{
 	"session-cookie-expires": "session-cookie-max-age",
 	"upstream-hash-by":       "affinity",
+	redirectFrom:             redirectTo,
+	redirectTo:               redirectFrom,
 	"custom-http-errors":     "disable-proxy-intercept-errors",
 }
 

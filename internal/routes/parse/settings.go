@@ -27,11 +27,17 @@ type settings struct {
 	cors      cors
 	delivery  delivery
 	redirects redirects
+	responses responses
+	aliases   string // the value of server-alias
 	rewrite   rewrite
 	snippets  snippets
 	standby   string // the Service in the default-backend annotation
 
+	backendTLS   backendTLS
 	customErrors customErrors
+
+	// customHeaders is the value of the annotation custom-headers.
+	customHeaders string
 }
 
 var implementedAnnotations = slices.Concat(
@@ -40,14 +46,18 @@ var implementedAnnotations = slices.Concat(
 	restricting(into(authenticationAnnotations, func(s *settings) *authentication { return &s.auth })),
 	restricting(into(clientAuthAnnotations, func(s *settings) *ClientAuth { return &s.client })),
 	into(trafficAnnotations, func(s *settings) *model.Traffic { return &s.traffic }),
+	backendTLSAnnotations,
 	into(affinityAnnotations, func(s *settings) *affinity { return &s.affinity }),
 	into(bodySizeAnnotations, func(s *settings) *bodySize { return &s.bodySize }),
 	into(corsAnnotations, func(s *settings) *cors { return &s.cors }),
 	into(deliveryAnnotations, func(s *settings) *delivery { return &s.delivery }),
+	into(responsesAnnotations, func(s *settings) *responses { return &s.responses }),
 	into(customErrorsAnnotations, func(s *settings) *customErrors { return &s.customErrors }),
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
+	into(customHeadersAnnotations, func(s *settings) *string { return &s.customHeaders }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
+	into(serverAliasAnnotations, func(s *settings) *string { return &s.aliases }),
 	into(splitAnnotations, func(s *settings) *string { return &s.standby }),
 )
 

@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -23,6 +24,7 @@ func (b *block) addLocation(args []string, directives []directive) error {
 
 	b.ignored = append(b.ignored, inner.ignored...)
 	b.unusable = append(b.unusable, inner.unusable...)
+	b.unsentText = cmp.Or(b.unsentText, inner.unsentText)
 	if err != nil {
 		return fmt.Errorf("is unusable: %w", err)
 	}
@@ -35,6 +37,7 @@ func (b *block) addLocation(args []string, directives []directive) error {
 	for _, rule := range append(inner.rewrites, fallback) {
 		rule.Snippet = head.Snippet
 		rule.precedence = head.precedence
+		rule.isUnlogged = inner.isUnlogged
 		b.locations = append(b.locations, rule)
 	}
 	return nil

@@ -22,18 +22,25 @@ import (
 type snippetRule struct {
 	model.Snippet
 	match *urlpath.Expression
-	// The action is one of: refusalStatus, body for "return 200", or destination for a redirect or a rewrite.
+	// The action is one of: refusalStatus with an optional body, body for "return 200", or destination for a redirect or a rewrite.
 	refusalStatus int
 	body          *string
 	destination
 	// precedence orders locations, the highest first.
 	precedence int
+	// isUnlogged is true for a location with "access_log off".
+	isUnlogged bool
 }
 
 // everyPath is the match of a return outside any location. It is compared by its pointer.
 var everyPath, _ = urlpath.ParseSearch("^", false)
 
 func (r snippetRule) isRefusal() bool { return r.refusalStatus != 0 }
+
+// answersAll reports whether the rule responds to every request with the same status and text.
+func (r snippetRule) answersAll() bool {
+	return r.match == everyPath && len(r.Tests) == 0 && (r.isRefusal() || r.returnsText())
+}
 
 // makesPathIndirect reports whether the rule sets Draft.Indirect. Every redirect, rewrite and text does.
 func (r snippetRule) makesPathIndirect() bool {
@@ -70,6 +77,13 @@ type block struct {
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
+	responseEdits         responseDirectives
+	// isUnlogged is true after "access_log off".
+	isUnlogged bool
+	// expiry is nil without an expires directive.
+	expiry *model.Expiry
+	// unsentText says why the text of a refusal is not sent.
+	unsentText error
 	// aliases maps the variables that auth_request_set defines to their values.
 	aliases map[string]string
 	// ignored and unusable have the names of directives, including those in locations.
@@ -93,7 +107,7 @@ func (b *block) parse(text string, kind blockKind) error {
 		err = fmt.Errorf("several directives are unusable (%s), of which %w", textutil.List(names, maxListedDirectives), err)
 	}
 	if err != nil {
-		*b = block{}
+		*b = block{isUnlogged: b.isUnlogged} // the requests for a closed route have the same tokens
 		if testsMethod(directives) {
 			err = fmt.Errorf("%w; to restrict methods, ask the operator for a rule in spec.ingress.requestRules, and to answer preflight requests, set enable-cors", err)
 		}
@@ -123,7 +137,7 @@ func (b *block) addAll(directives []directive) (first error) {
 
 		name := d.words[0]
 		first = cmp.Or(first, fmt.Errorf("directive %d%s %w", at+1, directiveLabel(name), err))
-		if !directiveName.MatchString(name) {
+		if !isDirectiveName(name) {
 			name = fmt.Sprint("directive ", at+1)
 		}
 
@@ -140,32 +154,11 @@ func (b *block) add(d directive) error {
 	switch name, args := d.words[0], d.words[1:]; {
 	case d.err != nil:
 		return d.err
-	case name == "auth_request_set" && b.kind == configurationSnippet:
-		return b.addAlias(args)
-	case slices.Contains(bufferDirectives, name) && bufferSizes.MatchString(strings.Join(args, " ")):
-		return b.ignore(name, args)
-	case slices.Contains(ignoredDirectives, name):
-		return b.ignore(name, args)
 	case name == "location" && (len(args) == 1 || len(args) == 2):
 		return b.addLocation(args, d.block)
-	case (name == "allow" || name == "deny") && len(args) == 1:
-		return b.addAccess(name == "allow", args[0])
-	case name == "return" && (len(args) == 1 || len(args) == 2):
-		return b.addReturn(args)
-	case name == "rewrite" && (len(args) == 2 || len(args) == 3):
-		return b.addRewrite(args[0], args[1], strings.Join(args[2:], ""))
-	case name == "default_type" && len(args) == 1:
-		if !plainTextType.MatchString(args[0]) {
-			return errNotPlainText
-		}
-		return nil
-	case b.kind != locationBlock, name == "add_header", name == "more_set_headers":
-		// Outside a location, any remaining directive must edit headers. Inside one, only these two may.
-		return b.addHeaderDirective(name, args, b.kind)
-	case (name == "access_log" || name == "log_not_found") && slices.Equal(args, []string{"off"}):
-		return nil
+	default:
+		return b.addFromTable(name, args)
 	}
-	return errors.New("is not supported in a location")
 }
 
 var (
@@ -187,6 +180,7 @@ func (b *block) addReturn(args []string) (err error) {
 		rule.destination, err = parseRedirect(absoluteURL(args[1]), code)
 	case slices.Contains(refusalCodes, code):
 		rule.refusalStatus = code
+		rule.body = b.refusalText(strings.Join(args[1:], ""))
 	case code == http.StatusOK:
 		rule.body, err = parseText(strings.Join(args[1:], ""))
 		if err != nil {

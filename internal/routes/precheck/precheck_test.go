@@ -88,6 +88,10 @@ func deploy(t testing.TB, settings string, ingresses ...*networkingv1.Ingress) (
 			in.Services = append(in.Services, standin.Service(all))
 			continue
 		}
+		if name.Kind == "ConfigMap" {
+			in.Secrets = append(in.Secrets, secrets.FromConfigMap(name.Namespace, name.Name, "", map[string]string{"X-A": "b"}))
+			continue
+		}
 
 		secret, err := standin.Secret(all, in.Now)
 		if err != nil {
@@ -144,14 +148,25 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "typo after a reinstall", edit: ingress(shop, typo), old: recreated, want: KindClosed},
 		{name: "typo that removes a path", edit: ingress(shop+"a", typo), old: served, want: KindClosed},
 		{name: "typo in tuning", edit: ingress(shop, "proxy-body-size=big"), old: served, want: KindHeld},
+		{name: "unsupported rewrite of cookies", edit: ingress(shop, "proxy-cookie-path=~."), old: served, want: KindDiffers},
+		{name: "typo in a directive", edit: ingress(shop, "configuration-snippet=client_max_body_size big;"), old: served, want: KindDiffers, text: "client_max_body_size"},
+		{name: "unsupported expires", edit: ingress(shop, "configuration-snippet=expires @15h;"), old: served, want: KindClosed, text: "expires"},
 		{name: "typo in new tuning", edit: ingress("web/new new.example.org/", "proxy-body-size=big"), want: KindDiffers},
 		{name: "taken host", edit: ingress("web/new taken.example.org/a"), want: KindTaken, text: "another namespace"},
 		{name: "shared host", settings: "tenants: {sharedHosts: [taken.example.org]}", edit: ingress("web/new taken.example.org/a")},
 		{name: "assigned host", settings: "tenants: {hostOwners: {new.example.org: rival}}", edit: ingress("web/new new.example.org/"), want: KindTaken},
+		{name: "free alias", edit: ingress(shop, "server-alias=shop.example.net"), old: served},
+		{name: "taken alias", edit: ingress(shop, "server-alias=taken.example.org"), old: served, want: KindDiffers, text: "another namespace"},
 		{name: "below a wildcard", edit: ingress("web/new a.wild.example.org/"), want: KindTaken},
 		{name: "above a host", edit: ingress("web/new *.deep.example.org/"), want: KindTaken},
 		{name: "no host", edit: ingress("web/new /"), want: KindClosed},
 		{name: "allowed without a host", settings: "tenants: {hostlessNamespaces: [web]}", edit: ingress("web/new /")},
+		{name: "passthrough", settings: "tenants: {passthroughNamespaces: [web]}", edit: ingress(shop, "ssl-passthrough=true")},
+		{name: "passthrough without the root", settings: "tenants: {passthroughNamespaces: [web]}", edit: ingress(shop+"a", "ssl-passthrough=true")},
+		{
+			name: "passthrough with a password", settings: "tenants: {passthroughNamespaces: [web]}",
+			edit: ingress(shop, "ssl-passthrough=true", "auth-type=basic", "auth-secret=users"), want: KindDiffers, text: "terminates TLS",
+		},
 		{name: "too many routes", settings: "limits: {namespaces: {web: {routes: 1}}}", edit: ingress(shop + " shop.example.org/a"), old: served, want: KindHeld},
 		{name: "auth-url of a foreign Service", edit: ingress(shop, "auth-url=http://sso.login.svc/"), old: served, want: KindClosed, text: "authURLs"},
 		{name: "auth-url of an external server", edit: ingress(shop, "auth-url=https://login.example.net/"), want: KindClosed},
@@ -161,6 +176,10 @@ func TestCheck_Findings(t *testing.T) {
 		{name: "auth-url of a foreign host", edit: ingress(shop, "auth-url=https://taken.example.org/auth"), want: KindClosed},
 		{name: "allowed auth-url", settings: "tenants: {authURLs: ['https://login.example.net/']}", edit: ingress(shop, "auth-url=https://login.example.net/")},
 		{name: "foreign passwords", edit: ingress(shop, "auth-type=basic", "auth-secret=vault/users"), want: KindClosed},
+		{name: "verified pods", edit: ingress(shop, "backend-protocol=HTTPS", "proxy-ssl-secret=client", "proxy-ssl-verify=on", "proxy-ssl-name=pod")},
+		{name: "verified pods by appProtocol", edit: ingress(shop, "proxy-ssl-secret=client", "proxy-ssl-verify=on", "proxy-ssl-name=pod")},
+		{name: "verification without a CA", edit: ingress(shop, "backend-protocol=HTTPS", "proxy-ssl-verify=on"), want: KindClosed, text: "has no CA"},
+		{name: "foreign client certificate", edit: ingress(shop, "proxy-ssl-secret=vault/client"), want: KindClosed, text: "proxy-ssl-secret"},
 		{name: "invalid canary", edit: ingress("web/new shop.example.org/", "canary=true", "canary-weight=x"), want: KindClosed},
 		{name: "most paths", edit: ingress("web/new" + numbered(MaxPaths, "new.example.org/%d"))},
 		{name: "too many paths", edit: ingress("web/new" + numbered(MaxPaths+1, "new.example.org/%d")), want: KindNotChecked},
@@ -219,8 +238,15 @@ func TestCheck_NoOrderOfWorkingSiteWarns(t *testing.T) {
 		"one Secret for passwords and a CA": {site: []*networkingv1.Ingress{
 			ingress(main+" tls:tls:shop.example.org", "auth-type=basic", "auth-secret=both", "auth-tls-secret=web/both"), ingress("web/api shop.example.org/api"),
 		}},
+		"headers from ConfigMaps": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org", "custom-headers=web/headers", "auth-url=http://login/", "auth-proxy-set-headers=login"),
+		}},
 		"wildcard, redirect and challenge": {site: []*networkingv1.Ingress{
 			ingress(main, "from-to-www-redirect=true"), ingress("web/all *.example.org/"), ingress("web/solver shop.example.org/.well-known/acme-challenge/token"),
+		}},
+		"alias and its challenge": {site: []*networkingv1.Ingress{
+			ingress(main+" tls:tls:shop.example.org tls:tls:shop.example.net", "server-alias=shop.example.net"),
+			ingress("web/solver shop.example.net/.well-known/acme-challenge/token"),
 		}},
 		"the fleet's defaults": {
 			settings: "tls: {defaultCertificate: {name: default}}, defaults: {annotations: {auth-url: 'http://login.sso.svc/'}}",

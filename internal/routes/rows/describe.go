@@ -44,9 +44,6 @@ func (r *DescribedRoute) IsClosed() bool { return r.Row.Backend == ClosedBackend
 // AlsoMatches names the setting for the further spellings of a literal path, such as /APP on a host with expressions.
 const AlsoMatches = "also matches"
 
-// VerificationSetting names the setting of a route whose backend is verified. It changes with the CAs and the hostname.
-const VerificationSetting = "BackendTLSPolicy"
-
 // Value is the value of a setting. Exact is only for comparison, because it can contain a credential.
 type Value struct{ Shown, Exact string }
 
@@ -89,6 +86,7 @@ var userNames = map[string]string{
 	"stream-body":       "proxy-request-buffering",
 	"buffer-body":       "proxy-request-buffering",
 	"body-size":         "proxy-body-size",
+	unloggedFlag:        "enable-access-log",
 	"timeout":           "proxy-read-timeout or proxy-send-timeout",
 	"vhost":             "upstream-vhost",
 	"forwarded-prefix":  "x-forwarded-prefix",
@@ -115,6 +113,7 @@ var shownSettings = []string{
 // impliedFlags follow from the target, or from other flags and settings.
 var impliedFlags = []string{
 	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag,
+	responsesSetting,
 }
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
@@ -313,6 +312,8 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 	r := &DescribedRoute{Name: host + path, Host: host, Start: path, Kind: model.Segments, Settings: Values{}}
 	switch file {
 	case prefixMap:
+	case PassthroughMap:
+		r.Name += " (ssl-passthrough)"
 	case hostsMap:
 		r.Kind = model.Fallback
 		r.Name += " (default backend)"
@@ -390,10 +391,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 		r.Object = route.Object()
 	}
 
-	backend, verification, isVerified := strings.Cut(route.Backend, verifiedSuffix)
-	if isVerified {
-		r.Settings.Add(VerificationSetting, "set", verification)
-	}
+	addServerTLS(r, route.Backend)
 
 	switch {
 	case r.IsClosed() && route.hasFlag("500"):
@@ -405,7 +403,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	case RespondsItself(route.Backend):
 		r.Target = "redirect or fixed response"
 	case route.RowName == "" || route.ServicePort() == route.Service:
-		r.Target = "backend " + backend // only its name identifies the namespace and the port
+		r.Target = "backend " + WithoutServerTLS(route.Backend) // only its name identifies the namespace and the port
 	default:
 		r.Target = "Service " + route.ServicePort()
 	}
@@ -464,6 +462,8 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		shown = r.describeTimeout(row.Value)
 	case "body-size":
 		shown = describeSize(row.Value)
+	case "expires":
+		shown, _, _ = strings.Cut(row.Value, "|")
 	case "cookie-domain":
 		shown = strings.TrimPrefix(row.Value, "; Domain=")
 	case "external":
@@ -472,6 +472,10 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		shown = strings.Trim(row.Value, ",")
 	case "cors":
 		if r.addCORS(row.Value) {
+			return
+		}
+	case responsesSetting:
+		if r.addResponses(row.Value) {
 			return
 		}
 	case "limits":

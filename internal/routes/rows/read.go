@@ -41,7 +41,7 @@ func ReadRoute(value string) Route {
 // SendsClientsHost reports whether the named backend uses TLS with the request's host as the server name.
 func SendsClientsHost(backend string) bool {
 	usesTLS := strings.Contains(backend, ".https") || strings.Contains(backend, ".grpcs")
-	return usesTLS && !IsVerified(backend)
+	return usesTLS && !IsVerified(backend) && !strings.Contains(backend, serverNameSuffix)
 }
 
 // IsSuspended reports whether the route is closed only until its protections can be enforced. See model.Action.Suspended.
@@ -52,10 +52,11 @@ func (r Route) IsSuspended() bool {
 // IsClosedByFault reports whether the route is closed until someone corrects an object. See model.Action.Status.
 func (r Route) IsClosedByFault() bool {
 	isInvalidRule := r.Object().Kind != model.KindIngress && !r.hasFlag("403")
-	return r.Backend == ClosedBackend && (r.flags == "" || isInvalidRule)
+	return r.Backend == ClosedBackend && (!r.hasStatus() || isInvalidRule || r.AwaitsBackend())
 }
 
-// AwaitsBackend reports whether the route is suspended until its Service exists, or until a grant permits it.
+// AwaitsBackend reports whether the route is suspended until its Service or its ConfigMap of response headers exists, or
+// until a grant permits it.
 func (r Route) AwaitsBackend() bool { return r.IsSuspended() && !r.Refuses() }
 
 // Refuses reports whether the route is closed, other than with the server error of an invalid rule or a missing backend.
@@ -63,8 +64,10 @@ func (r Route) Refuses() bool {
 	return r.Backend == ClosedBackend && !r.hasFlag("500") && !r.hasFlag("503")
 }
 
-// PassesThrough is like model.Route.PassesThrough.
-func (r Route) PassesThrough() bool { return r.Object().Kind == model.KindTLSRoute }
+// PassesThrough reports whether the route gets whole TLS connections: it belongs to a TLSRoute, or is in PassthroughMap.
+func (r Route) PassesThrough() bool {
+	return r.Object().Kind == model.KindTLSRoute || isStreamBackend(r.Backend)
+}
 
 // Object returns the Ingress or the route. Its name is empty for the operator's default backend.
 func (r Route) Object() model.Object { return model.ParseRowName(r.Namespace, r.RowName) }

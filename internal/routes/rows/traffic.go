@@ -41,6 +41,7 @@ func (s *settings) addTraffic(t *model.Traffic) {
 
 	s.flagIf(t.BufferBody, "buffer-body")
 	s.flagIf(t.CloseConnection, "close-connection")
+	s.flagIf(t.Unlogged, unloggedFlag)
 	if t.MaxBodyBytes > 0 {
 		s.enable("body-size", strconv.FormatInt(t.MaxBodyBytes, 10))
 	}
@@ -67,6 +68,12 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	}
 	if t.Headers != nil {
 		s.addHeaders(t.Headers)
+	}
+	if t.Responses != nil {
+		s.addResponses(t.Responses)
+	}
+	if t.Expiry != nil {
+		s.addExpiry(t.Expiry)
 	}
 	if t.ReplacedStatuses != "" {
 		s.enable("error-pages", t.ReplacedStatuses)
@@ -145,6 +152,15 @@ func (s *settings) addHeaders(h *model.Headers) {
 	s.flagIf(len(h.RemoveRequest) > 0 && !s.route.Site.IsTable(), "request-headers")
 	s.flagIf(h.PassAuthorization, "pass-authorization")
 	s.flagIf(hasVariables, "header-variables")
+}
+
+// addExpiry writes "CACHE-CONTROL|SECONDS|" or "CACHE-CONTROL||DATE".
+func (s *settings) addExpiry(e *model.Expiry) {
+	seconds := ""
+	if e.Date == "" {
+		seconds = strconv.FormatInt(e.Seconds, 10)
+	}
+	s.enable("expires", e.CacheControl+"|"+seconds+"|"+e.Date)
 }
 
 // listenerSetting precedes each of model.Traffic.HTTPSListeners in the name of a setting.
@@ -272,14 +288,6 @@ func encodeLocation(l *model.Location) string {
 		code = rewriteMark + code
 	}
 	return strings.TrimRight(code+"|"+l.Start+"|"+strings.Join(fields, "|"), "|")
-}
-
-// addText encodes a response body. A setting cannot be empty, so a plus sign precedes it.
-func (s *settings) addText(text *string) {
-	if text != nil {
-		s.flag("text")
-		s.setForPath("text", "+"+base64.StdEncoding.EncodeToString([]byte(*text)))
-	}
 }
 
 func (s *settings) addExternalName(name string) {

@@ -19,7 +19,7 @@ import (
 const acmePrefix = "/.well-known/acme-challenge/"
 
 func annotation(i *networkingv1.Ingress, name string) string {
-	return strings.TrimSpace(i.Annotations["nginx.ingress.kubernetes.io/"+name])
+	return strings.TrimSpace(parse.AnnotationOf(i, "nginx.ingress.kubernetes.io/"+name))
 }
 
 func isTrue(value string) bool {
@@ -125,9 +125,7 @@ func inheritsInHoldfast(i, source *networkingv1.Ingress, name string) bool {
 		return false
 	}
 	if name == "server-snippet" {
-		// Directives such as add_header do not apply to the whole host.
-		hasHeaderDirectives := strings.Contains(annotation(source, name), "_header")
-		return annotation(i, name) == "" && !hasHeaderDirectives
+		return annotation(i, name) == "" && !parse.HasDirectivesForOwnPaths(annotation(source, name))
 	}
 	return name == "auth-tls-secret"
 }
@@ -169,8 +167,8 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		if nginxRedirects && !holdfastRedirects && !l.isChallenge() {
 			p.resultOf(l.owner).add(newFinding(Differs, findingNoRedirect,
 				fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
-				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"))
-			if p.shows(l.owner.Namespace) && !p.options.TLS.IncludeUnlistedHosts {
+				cmp.Or(p.adviseOnOwner(host), "list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect")))
+			if p.shows(l.owner.Namespace) && !p.options.TLS.IncludeUnlistedHosts && p.adviseOnOwner(host) == "" {
 				p.suggested["tls.includeUnlistedHosts"] = true
 			}
 		}
@@ -198,11 +196,11 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			isLoss := hasAnnotation(l.owner, "auth-tls-secret") || slices.ContainsFunc(p.ingresses, certifies)
 			result.add(newFinding(differsIf(isLoss), findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
-				"list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate"))
+				cmp.Or(p.adviseOnOwner(host), "list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate")))
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
 			result.add(newFinding(Differs, findingNoCertificate,
 				fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
-				"set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"))
+				cmp.Or(p.adviseOnOwner(host), "set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one")))
 		}
 	}
 }
