@@ -212,16 +212,29 @@ func (s *scenario) enableBackendTLS(edits ...templateEdit) {
 // the server's count of requests.
 func (s *scenario) moveToPod(site *site, certificate *tls.Certificate) *atomic.Int64 {
 	s.t.Helper()
-	listener, err := net.Listen("tcp", net.JoinHostPort(s.backendIP, "0"))
-	must(s.t, err)
-	port := listener.Addr().(*net.TCPAddr).Port
+	var config *tls.Config
 	if certificate != nil {
-		listener = tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{*certificate}})
+		config = &tls.Config{Certificates: []tls.Certificate{*certificate}}
 	}
 
 	requests := &atomic.Int64{}
-	server := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		requests.Add(1)
+	s.moveToServer(site, config, func(http.ResponseWriter, *http.Request) { requests.Add(1) })
+	return requests
+}
+
+// moveToServer replaces the endpoint of a site with a server that calls handle, and then responds with its port.
+// It uses TLS unless config is nil.
+func (s *scenario) moveToServer(site *site, config *tls.Config, handle http.HandlerFunc) {
+	s.t.Helper()
+	listener, err := net.Listen("tcp", net.JoinHostPort(s.backendIP, "0"))
+	must(s.t, err)
+	port := listener.Addr().(*net.TCPAddr).Port
+	if config != nil {
+		listener = tls.NewListener(listener, config)
+	}
+
+	server := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		handle(w, r)
 		_, _ = fmt.Fprint(w, port)
 	})}
 	go func() { _ = server.Serve(listener) }()
@@ -234,7 +247,6 @@ func (s *scenario) moveToPod(site *site, certificate *tls.Certificate) *atomic.I
 	site.app.endpoints = append(site.app.endpoints, endpoint{port: port})
 	site.app.mu.Unlock()
 	s.put(endpointSlices, site.app.endpointSlice(site.app.name, s.backendIP, port))
-	return requests
 }
 
 func (s *scenario) putCA(name string, authorities ...*certificates.Authority) {

@@ -90,6 +90,8 @@ var scenarios = []namedScenario{
 	// A proxy starts from the checkpoint, and the controllers and its agent then stop. It enforces source lists,
 	// authentication, client certificates and rate limits.
 	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen, effort.Nightly},
+	// Sites that use ingress-nginx's annotations and snippets are deleted. A rollback restores them, also in a new proxy.
+	{"MigratedSitesAfterRollback", migratedSitesAfterRollback, fleetPinned, effort.Nightly},
 	{"ExpansionAndBack", expansionAndBack, templateRejected, effort.Nightly},
 	// Both controllers crash in a loop, or are scaled to zero. The recovery controller sends endpoints and starts new proxies.
 	// This also describes NoControllerRuns.

@@ -113,10 +113,19 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 			shop, repair := s.serveUpgradeSites()
 			s.servePasswordSite("vault")
 			rollOutProtocols := s.serveProtocolSites()
+			migrated := s.createMigratedSites()
+			isUpgraded := false
 			for _, manifests := range steps {
 				s.useWorkloads(manifests)
 				s.awaitLibraryServed(shop)
 				rollOutProtocols()
+
+				isUpgraded = manifests == current.controlPlane || isUpgraded && manifests != previous.controlPlane
+				if isUpgraded {
+					migrated.replacePods()
+					s.await("the migrated sites work", s.respondsAsExpected(migrated.checks))
+				}
+				s.expectNotHeld(migrated.sites)
 			}
 			return repair
 		}
