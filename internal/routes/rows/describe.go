@@ -113,7 +113,7 @@ var shownSettings = []string{
 // impliedFlags follow from the target, or from other flags and settings.
 var impliedFlags = []string{
 	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag,
-	responsesSetting,
+	responsesSetting, conditionalFlag,
 }
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
@@ -146,6 +146,10 @@ func (m Maps) Describe() Description {
 		}
 
 		for _, row := range m[file].Entries {
+			if isOfSecondScan(row.Key) {
+				continue
+			}
+
 			r := d.locate(file, row)
 			value, isCopy := strings.CutPrefix(row.Value, copiedRoute)
 			key := hostAndValue{r.Host, value}

@@ -285,6 +285,12 @@ func hostileApplications(seed uint64) func(int) application {
 			})
 			a.annotations = map[string]string{"configuration-snippet": strings.Join(rules, ""), "server-snippet": "deny ::1; location /" + text(mixed, length) + " { deny all; }"}
 		}
+		if seed%20 == 13 {
+			conditions := list(oneOf(1, 4), func() string {
+				return "if ($host ~ ^" + text(lower, oneOf(1, 100)) + strings.Repeat(`\w`, oneOf(0, 40)) + ") { return 503 " + text(mixed, oneOf(1, 1024)) + "; }"
+			})
+			a.annotations = map[string]string{[]string{"configuration-snippet", "server-snippet"}[oneOf(0, 1)]: strings.Join(conditions, "")}
+		}
 		if seed%20 == 11 {
 			locations := list(oneOf(1, 4), func() string {
 				return "location ~ " + text(lower, 4) + " { return 200 " + text(mixed+"!%&()*+/:<=>?@[]^|", oneOf(1, 1024, 1024)) + "; }"
@@ -307,7 +313,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 84, 170, 184, 187, 284, 1680, 2000, 2002, 2005, 2009, 2017}) {
+	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 33, 36, 39, 43, 46, 50, 55, 56, 57, 77, 84, 170, 184, 187, 284, 1680, 2000, 2002, 2005, 2009, 2017}) {
 		f.Add(seed, false, false)
 		f.Add(seed, true, false)
 	}
