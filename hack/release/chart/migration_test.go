@@ -22,3 +22,18 @@ func TestChart_RunsBesideIngressNginxWithDocumentedValues(t *testing.T) {
 		}
 	}
 }
+
+func TestChart_AcceptsValuesOfPreview(t *testing.T) {
+	values, err := os.ReadFile("../../../cmd/kubectl-retained/testdata/estate.values.golden")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	check(t, render(t, string(values)), map[string]string{
+		template + settings + "class":                                "nginx",
+		template + settings + "publish.service":                      `{name: ""}`,
+		template + settings + "defaults.annotations.proxy-body-size": "1m",
+		template + settings + "tenants.hostOwners":                   "{shop.example.com: shop}",
+		"Service/edge/proxy spec.externalTrafficPolicy":              "Local",
+	})
+}
