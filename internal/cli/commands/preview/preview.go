@@ -128,11 +128,12 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	}
 
 	if p.Settings == nil {
-		if err := p.tryValues(); err != nil {
+		lifted, err := p.tryValues()
+		if err != nil {
 			return nil, err
 		}
 
-		p.excuseUnknownSettings(*p.objects)
+		p.excuseUnknownSettings(lifted.Union(p.liftableRefusals(*p.objects)))
 	}
 	return p.summarize()
 }

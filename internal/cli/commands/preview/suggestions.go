@@ -45,23 +45,31 @@ func (p *preview) applySuggestions() {
 
 // tryValues repeats the prediction with the values that the report would print. It adds the findings that only those values
 // cause, and the suggestions that they uncover. For example, a snippet may be refused once its host is shared.
-func (p *preview) tryValues() error {
+// It returns the refusals that the values lift.
+func (p *preview) tryValues() (sets.Set[refusal], error) {
+	lifted := sets.New[refusal]()
 	changesDecision := len(p.configMaps) > 0 || !reflect.ValueOf(*p.report.SuggestedSettings).IsZero()
 	if !changesDecision {
-		return nil
+		return lifted, nil
 	}
 
 	request := p.Request
 	request.Settings = p.report.Values
 	trial, err := predict(p.in, request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	for name, result := range p.results {
-		for _, f := range trial.results[name].Findings {
-			isKnown := slices.ContainsFunc(result.Findings, func(known Finding) bool { return known.Message == f.Message })
-			if f.Verdict != Works && !isKnown {
+		tried := trial.results[name].Findings
+		for _, f := range result.Findings {
+			if f.Verdict == Refused && !hasMessage(tried, f.Message) {
+				lifted.Insert(refusal{name, f.Reason, f.Message})
+			}
+		}
+
+		for _, f := range tried {
+			if f.Verdict != Works && !hasMessage(result.Findings, f.Message) {
 				f.Message = "with the values that -o values prints, " + f.Message
 				result.add(f)
 			}
@@ -70,7 +78,11 @@ func (p *preview) tryValues() error {
 
 	p.report.SuggestedSettings = overlay(p.report.SuggestedSettings, trial.report.SuggestedSettings)
 	p.report.Values = overlay(p.report.Values, trial.report.SuggestedSettings)
-	return nil
+	return lifted, nil
+}
+
+func hasMessage(findings []Finding, message string) bool {
+	return slices.ContainsFunc(findings, func(f Finding) bool { return f.Message == message })
 }
 
 // overlay returns a copy of base with a value at a path. It replaces lists, and merges groups.

@@ -2,7 +2,6 @@ package preview
 
 import (
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -19,10 +18,9 @@ type refusal struct {
 
 // excuseUnknownSettings turns the refusals that a setting of the fleet could lift into notes. It is for a preview without
 // settings, whose decision has used the defaults. For example, the fleet may well allow the server in an auth-url.
-func (p *preview) excuseUnknownSettings(objects routes.Input) {
+func (p *preview) excuseUnknownSettings(liftable sets.Set[refusal]) {
 	p.notChecked("the fleet's settings; pass them with --values")
 
-	liftable := p.liftableRefusals(objects)
 	for name, result := range p.results {
 		findings := result.Findings
 		result.Findings = []Finding{}
@@ -48,7 +46,7 @@ func (p *preview) excuseUnknownSettings(objects routes.Input) {
 	}
 }
 
-// liftableRefusals returns the refusals that a decision with more generous settings does not have.
+// liftableRefusals returns the refusals that a decision with more generous settings than the printed ones does not have.
 func (p *preview) liftableRefusals(objects routes.Input) sets.Set[refusal] {
 	isRefused := false
 	for _, result := range p.results {
@@ -60,10 +58,6 @@ func (p *preview) liftableRefusals(objects routes.Input) sets.Set[refusal] {
 
 	unlimited := v1alpha1.IngressLimits{Namespaces: map[string]v1alpha1.NamespaceLimits{"*": {}}}
 	generous := &v1alpha1.IngressConfig{Limits: unlimited}
-	generous.Tenants.SharedHosts = p.report.SuggestedSettings.Tenants.SharedHosts
-	for option, entries := range p.decision.MissingEntries("", func(model.Origin) bool { return true }) {
-		generous = overlay(generous, entries, strings.Split(option, ".")...)
-	}
 
 	withDefaults := p.refusalsWith(nil, objects)
 	liftable := withDefaults.Difference(p.refusalsWith(generous, objects))
