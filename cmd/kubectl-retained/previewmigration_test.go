@@ -35,13 +35,16 @@ func TestPreview_JudgesPassthroughByFlag(t *testing.T) {
 	passthrough := nginxIngress("a/a", "x.example/", "ssl-passthrough: 'true'")
 	others := nginxIngress("a/b", "x.example/b") + nginxIngress("a/c", "y.example/")
 	flag := nginxController("--enable-ssl-passthrough")
+	unlisted := t.TempDir() + "/values.yaml"
+	write(t, unlisted, "spec: {ingress: {}}")
 	runPreviewCases(t, []previewCase{
 		{name: "no flag", objects: passthrough + others + nginxController("--v=2"), want: "0 a=works b=works c=works", text: "note: ssl-passthrough has no effect"},
 		{name: "flag is off", objects: passthrough + nginxController("--enable-ssl-passthrough=False"), want: "0 a=works"},
-		{name: "flag", objects: passthrough + others + flag, want: "1 a=refused Passthrough b=refused Passthrough c=works", text: "tenants.passthroughNamespaces"},
+		{name: "flag without settings", objects: passthrough + others + flag, want: "2 a=works b=works c=works", text: "passthroughNamespaces:"},
+		{name: "flag", objects: passthrough + others + flag, flags: "--values " + unlisted, want: "1 a=refused Passthrough b=refused Passthrough c=works", text: "tenants.passthroughNamespaces"},
 		{name: "annotation is off", objects: nginxIngress("a/a", "x.example/", "ssl-passthrough: 'false'") + flag, want: "0 a=works"},
 		{name: "unknown flags", objects: passthrough, want: "1 a=differs Passthrough", text: "[a/a:ssl-passthrough]"},
-		{name: "refusal is not accepted", objects: passthrough + flag, flags: "--accept ssl-passthrough,Passthrough", want: "1 a=refused Passthrough controller=NothingToAccept"},
+		{name: "refusal is not accepted", objects: passthrough + flag, flags: "--accept ssl-passthrough,Passthrough --values " + unlisted, want: "1 a=refused Passthrough controller=NothingToAccept"},
 		{name: "second class", objects: strings.Replace(passthrough, "Name: nginx", "Name: old", 1) + nginxIngress("a/c", "y.example/") + flag, want: "0 c=works"},
 	})
 
