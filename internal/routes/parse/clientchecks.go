@@ -82,6 +82,8 @@ func (d *Declaration) CheckMissingIn(main *Declaration) string {
 		return "authentication"
 	case own.Client != nil && (main.Client == nil || own.Client.ClientAccess != main.Client.ClientAccess):
 		return "client certificates"
+	case isMissing(d.BackendChecks(), main.BackendChecks()):
+		return "a value of proxy-ssl-secret, -verify or -name"
 	case isMissing(own.Refusals, main.Refusals):
 		return "a snippet that refuses paths"
 	case main.own.satisfyAny && mayBeSkipped && !hasSameAlternatives:
@@ -103,8 +105,9 @@ type authMethods struct {
 }
 
 type externalMethod struct {
-	url    *AuthURL
-	policy policy.External
+	url         *AuthURL
+	headersFrom model.Object
+	policy      policy.External
 }
 
 func methodsOf(a *Auth) (m authMethods) {
@@ -113,7 +116,7 @@ func methodsOf(a *Auth) (m authMethods) {
 		m.basic = basicAuth{enabled: true, secret: a.Passwords.String(), isMap: a.PasswordsByKey}
 	}
 	if a.Policy.External != nil {
-		m.external = &externalMethod{url: a.URL, policy: *a.Policy.External}
+		m.external = &externalMethod{url: a.URL, headersFrom: a.HeadersFrom, policy: *a.Policy.External}
 		m.external.policy.SignIn = ""
 	}
 	return m

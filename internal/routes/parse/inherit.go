@@ -43,9 +43,14 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	p.enforceLockedTimeouts(d)
 	p.traffic.BufferBody = p.delivery.buffers && !d.Parsed.BufferBody
 	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
+	p.checkConfigMapNames(source.Namespace)
 	p.completeSnippets(source, options)
+	p.completeBackendTLS(source)
 	p.complete(&merged)
 	p.overruledHeaders = d.BindHeaders(p.traffic.Headers)
+	p.completeResponseRewrites(options)
+	p.completeAccessLog(options)
+	p.out.Unlogged = p.traffic.Unlogged
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]
 	p.completeCustomErrors(options.ErrorPages, customErrorsAreOwn)
 
@@ -59,6 +64,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 
 	p.out.Protections = p.protections(source)
 	p.out.own = p.ownChecksOf(own)
+	p.out.BackendTLS = p.traffic.BackendTLS
 	p.out.Inherited = d.ForOperator()
 	if !isACMESolver {
 		p.inheritProtections(d, own)
@@ -99,6 +105,8 @@ func hasOrdinaryPath(rule networkingv1.IngressRule) bool {
 var outrankedBy = map[string]string{
 	"session-cookie-expires": "session-cookie-max-age",
 	"upstream-hash-by":       "affinity",
+	redirectFrom:             redirectTo,
+	redirectTo:               redirectFrom,
 	"custom-http-errors":     "disable-proxy-intercept-errors",
 }
 

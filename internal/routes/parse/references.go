@@ -24,6 +24,7 @@ type References struct {
 func NewReferences(meta *metav1.ObjectMeta, inSpec []model.Object, options *Options) References {
 	annotation := func(name string) string { return strings.TrimSpace(meta.Annotations[ingressNginx+name]) }
 	annotated := append(annotatedSecrets(meta), model.Object{Kind: "Service", Namespace: meta.Namespace, Name: annotation("default-backend")})
+	annotated = append(annotated, annotatedConfigMaps(meta)...)
 	if u, _ := parseAuthURL(annotation("auth-url")); u != nil { // an invalid URL names nothing
 		if service, ok := u.Service(meta.Namespace, options); ok {
 			annotated = append(annotated, service)
@@ -57,7 +58,7 @@ func (r References) OfKind(kind string) References {
 
 // annotatedSecrets returns the Secrets of its own namespace that an object names in annotations.
 func annotatedSecrets(meta *metav1.ObjectMeta) (secrets []model.Object) {
-	for _, key := range []string{ingressNginx + "auth-secret", ingressNginx + "auth-tls-secret"} {
+	for _, key := range []string{ingressNginx + "auth-secret", ingressNginx + "auth-tls-secret", backendSecretKey} {
 		if secret := secretName(meta.Namespace, meta.Annotations[key]); secret.Name != "" && secret.Namespace == meta.Namespace {
 			secrets = append(secrets, secret)
 		}

@@ -113,7 +113,8 @@ func (c *Client) CompareCertificate(path, shown string) error {
 		return &DriftError{ViolationCertificates, path + ": the worker has a different certificate"}
 	// A worker can lose track of the listeners that use a certificate. An update then
 	// succeeds, but clients never see the new certificate. So after an update (Changed is set), require its use.
-	case c.Changed != nil && !strings.Contains(shown, "\nStatus: Used\n"):
+	// A client certificate is unused while its backends have no servers.
+	case c.Changed != nil && !plan.IsClientCertificate(path) && !strings.Contains(shown, "\nStatus: Used\n"):
 		return &DriftError{ViolationCertificates, path + ": the worker does not use the certificate"}
 	}
 	return nil
@@ -176,10 +177,14 @@ func (c *Client) replaceCertificate(ctx context.Context, file string) error {
 	return c.storeCertificate(ctx, file)
 }
 
-// addCertificate loads a new certificate. No client sees it until a crt-list refers to it.
+// addCertificate loads a new certificate. Nobody sees it until a crt-list or a server refers to it.
 func (c *Client) addCertificate(ctx context.Context, file string) error {
-	if _, err := c.checkCertificate(ctx, file); err != nil {
+	loaded, err := c.checkCertificate(ctx, file)
+	if err != nil {
 		return err
+	}
+	if c.reclaim(file) && slices.Contains(loaded, file) {
+		return c.storeCertificate(ctx, file)
 	}
 
 	// A listener that loads certificates from a directory would pick up the new file only after a reload. HAProxy
@@ -209,6 +214,9 @@ func (c *Client) deleteCertificate(ctx context.Context, file string) error {
 	}
 	if err := checkLoadedOnce(loaded, file); err != nil {
 		return err
+	}
+	if plan.IsClientCertificate(file) {
+		return c.removeBackendFile(ctx, file)
 	}
 	return c.exec(ctx, "del ssl cert "+file, "Certificate '"+file+"' deleted!")
 }
