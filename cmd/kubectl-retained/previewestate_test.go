@@ -22,7 +22,7 @@ func TestPreview_OrdinaryEstateMovesWithoutEdits(t *testing.T) {
 		t.Errorf("values (-want +got):\n%s", diff)
 	}
 
-	const accepted = "--accept shared/shop.example.com,enable-metrics,enable-opentelemetry"
+	const accepted = "--accept shared/shop.example.com,enable-metrics,enable-opentelemetry,payments/gateway:proxy-ssl-verify-depth"
 	out := wantPreview(t, 0, objects, values, accepted)
 	wantNoText(t, out, "matches no difference", "These chart values would admit more")
 
