@@ -79,6 +79,7 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 		ingressTo("app", "shop/moved-solver", "moved-alias.x.org"+someChallenge) +
 		aliasedYAML("app", "down", "/", inServer(maintenance), withCustom) + ingressTo("next", "shop/down-canary", "down.x.org/", canary...) +
 		ingressTo("app", "shop/down-solver", "down-alias.x.org"+someChallenge) +
+		aliasedYAML("app", "office", "/", inServer("allow 127.0.0.2; deny all;")) + ingressTo("next", "shop/office-solver", "office-alias.x.org"+someChallenge) +
 		aliasedYAML("app", "limited", "/", inLocation(readOnly), "proxy-redirect-from: 'http://internal/'", "proxy-redirect-to: /", "affinity: cookie") +
 		ingressTo("app", "shop/limited-solver", "limited-alias.x.org"+someChallenge) +
 		aliasedYAML("mutual", "all", "/v1/(.*)", slices.Concat(mutual, loginOf("https://mutual.shop.svc:80/check"),
@@ -107,11 +108,13 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 		{name: "maintenance on an alias", request: "POST down-alias/a", status: 503, has: []string{back}},
 		{name: "maintenance with a canary", request: "GET down-alias/a", header: "Canary: always", status: 503, has: []string{back}},
 		{name: "challenge during maintenance", request: "GET down-alias" + someChallenge, status: 200},
-		{name: "below a challenge of the host", request: "GET down-alias" + someChallenge + "/x", status: 503},
+		{name: "maintenance below a challenge", request: "GET down-alias" + someChallenge + "/x", status: 403},
+		{name: "challenge beside a source list", request: "GET office-alias" + someChallenge, status: 200},
+		{name: "source list below a challenge", request: "GET office-alias" + someChallenge + "/x", status: 403},
 		{name: "redirect stays on the alias", request: "GET limited-alias/", status: 200, has: []string{"Location: http://limited-alias.x.org/next", "INGRESSCOOKIE"}},
 		{name: "limit_except on an alias", request: "PUT limited-alias/", status: 403},
 		{name: "limit_except below a challenge", request: "PUT limited-alias" + someChallenge + "/x", status: 403},
-		{name: "limit_except through a challenge", request: "PUT limited-alias" + someChallenge + "/..;/..;/..;/x", status: 400},
+		{name: "limit_except through a challenge", request: "PUT limited-alias" + someChallenge + "/..;/..;/..;/x", status: 403},
 		{name: "all directives", request: "GET all/v1/a?b", status: 200, has: append(rewritten, "<mutual ann /a?b>")},
 		{name: "all directives and a rewrite", request: "GET all/v1/old/a", status: 200, has: append(rewritten, "<mutual ann /new/a>")},
 		{name: "all directives and a canary", request: "GET all/v1/a", header: "Canary: always", status: 200, has: append(rewritten, "<mutual-next ann /a>")},
@@ -204,8 +207,8 @@ func TestFeaturesTogether_Views(t *testing.T) {
 	out := renderObjects(t, podsYAML("web", 8000)+withPaths("few", 20)+withPaths("many", 400)+withPaths("other", 20)+
 		aliasedYAML("web", "cached", "/", inLocation("expires 1h;"))+
 		aliasedYAML("web", "limited", "/", inLocation("limit_except GET { deny all; }"))+
-		aliasedYAML("web", "down", "/", inServer(maintenance)))
-	for _, name := range strings.Fields("few few-paths many many-paths other cached limited down") {
+		aliasedYAML("web", "down", "/", inServer(maintenance))+ingressTo("web", "shop/solver", "down-alias.x.org"+someChallenge))
+	for _, name := range strings.Fields("few few-paths many many-paths other cached limited down solver") {
 		view := settledView(t, out, "shop/"+name)
 		t.Logf("%s: %+v %+v %+v", name, view.RouteSummary, view.Problems, view.Routes[:min(4, len(view.Routes))])
 		_ = views.RouteServed
