@@ -114,7 +114,7 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 		{name: "redirect stays on the alias", request: "GET limited-alias/", status: 200, has: []string{"Location: http://limited-alias.x.org/next", "INGRESSCOOKIE"}},
 		{name: "limit_except on an alias", request: "PUT limited-alias/", status: 403},
 		{name: "limit_except below a challenge", request: "PUT limited-alias" + someChallenge + "/x", status: 403},
-		{name: "limit_except through a challenge", request: "PUT limited-alias" + someChallenge + "/..;/..;/..;/x", status: 403},
+		{name: "limit_except through a challenge", request: "PUT limited-alias" + someChallenge + "/..;/..;/..;/x", status: 400},
 		{name: "all directives", request: "GET all/v1/a?b", status: 200, has: append(rewritten, "<mutual ann /a?b>")},
 		{name: "all directives and a rewrite", request: "GET all/v1/old/a", status: 200, has: append(rewritten, "<mutual ann /new/a>")},
 		{name: "all directives and a canary", request: "GET all/v1/a", header: "Canary: always", status: 200, has: append(rewritten, "<mutual-next ann /a>")},
@@ -204,13 +204,13 @@ func TestFeaturesTogether_Views(t *testing.T) {
 			ingressYAML(3, "shop", name+"-paths", name+".x.org", ", http: {paths: ["+strings.Join(paths, ", ")+"]}}]}")
 	}
 
-	out := renderObjects(t, podsYAML("web", 8000)+withPaths("few", 20)+withPaths("many", 400)+withPaths("other", 20)+
+	out := renderObjects(t, podsYAML("web", 8000)+withPaths("few", 20)+withPaths("many", 800)+withPaths("other", 20)+
 		aliasedYAML("web", "cached", "/", inLocation("expires 1h;"))+
 		aliasedYAML("web", "limited", "/", inLocation("limit_except GET { deny all; }"))+
 		aliasedYAML("web", "down", "/", inServer(maintenance))+ingressTo("web", "shop/solver", "down-alias.x.org"+someChallenge))
 	for _, name := range strings.Fields("few few-paths many many-paths other cached limited down solver") {
 		view := settledView(t, out, "shop/"+name)
-		t.Logf("%s: %+v %+v %+v", name, view.RouteSummary, view.Problems, view.Routes[:min(4, len(view.Routes))])
+		t.Logf("%s: %+v %.600s %v %.500s", name, view.RouteSummary, fmt.Sprint(view.Problems), view.Snippets, fmt.Sprint(view.Routes))
 		_ = views.RouteServed
 	}
 }

@@ -24,12 +24,32 @@ func (p *protector) copyToAliases() {
 	for _, host := range p.hosts.Sites() {
 		for _, name := range host.Aliases {
 			alias := p.siteFor(model.HostSite(name))
+			p.confineAliasChallenges(host, alias)
 			copySite(host, alias)
 			for _, wildcard := range wildcards {
 				if wildcard != host && wildcard.Name.Covers(host.Name.Host) && !wildcard.Name.Covers(name) {
 					p.copyFromWildcard(wildcard, alias)
 				}
 			}
+		}
+	}
+}
+
+// confineAliasChallenges narrows the alias's own ACME routes to their challenges if the host has a protection or a snippet.
+// They were restricted without the host's routes, so a request for .../TOKEN/shell.php would skip its server-snippet.
+func (p *protector) confineAliasChallenges(host *model.Site, alias *site) {
+	isRestricted := func(r *model.Route) bool { return r.Path.Snippet != nil || p.mayDeny(r) }
+	if len(alias.Routes) == 0 || !slices.ContainsFunc(host.Routes, isRestricted) {
+		return
+	}
+
+	for _, r := range alias.Routes {
+		if r.Path.Challenge() == "" {
+			continue
+		}
+
+		for _, exact := range p.closeExceptChallenge(alias, r) {
+			alias.add(exact)
 		}
 	}
 }

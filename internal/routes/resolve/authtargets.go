@@ -165,7 +165,8 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 		return policy.Target{Address: u.Address(), TLS: u.Scheme == "https"}, nil
 	}
 
-	site := f.Hosts.SiteOf(u.Scheme, u.Host)
+	host := cmp.Or(f.Hosts.ServerAlias(u.Host).Host, u.Host) // an alias has the routes of its host
+	site := f.Hosts.SiteOf(u.Scheme, host)
 	if f.declaredPathsOf(f.member.Namespace)[site] != nil {
 		return f.byRoute(site)
 	}
@@ -311,7 +312,9 @@ func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
 	}
 
 	protocol := matched.Traffic.Protocol
-	if protocol != "HTTP" && protocol != "HTTPS" {
+	if f.needsTLSForPassthrough(matched.Draft) {
+		protocol = "HTTPS"
+	} else if protocol != "HTTP" && protocol != "HTTPS" {
 		protocol = ""
 	}
 	return f.byService(m.At(parse.AnnotationsField), matched.To, protocol)

@@ -51,8 +51,7 @@ func (r *resolver) passthroughPorts() sets.Set[servicePort] {
 // encryptForPassthrough makes the route of an Ingress use TLS if it leads to one of the passthroughPorts. As in ingress-nginx,
 // that applies on all hosts.
 func (r *resolver) encryptForPassthrough(route *model.Route, draft *parse.Draft) {
-	expectsTLS := draft.To != nil && route.From.Kind == model.KindIngress && r.tlsPorts.Has(servicePort{draft.Target(), draft.To.Port})
-	if !expectsTLS || slices.Contains(r.Options.Defaults.Locked, "backend-protocol") {
+	if !r.needsTLSForPassthrough(draft) {
 		return
 	}
 
@@ -62,4 +61,9 @@ func (r *resolver) encryptForPassthrough(route *model.Route, draft *parse.Draft)
 	default:
 		route.Traffic.Protocol = "HTTPS"
 	}
+}
+
+func (r *resolver) needsTLSForPassthrough(draft *parse.Draft) bool {
+	expectsTLS := draft.To != nil && draft.From.Kind == model.KindIngress && r.tlsPorts.Has(servicePort{draft.Target(), draft.To.Port})
+	return expectsTLS && !slices.Contains(r.Options.Defaults.Locked, "backend-protocol")
 }
