@@ -142,6 +142,7 @@ func TestIngressLibrary_ConditionsProtect(t *testing.T) {
 		{name: "through a rewrite", request: "PUT a/strip/data/1", status: 403},
 		{name: "named method", request: "DELETE b/x", status: 405, body: "read only"},
 		{name: "named method in lower case", request: "delete b/x", status: 405},
+		{name: "rare method without an access log", request: "PROPFIND b/x", status: 200},
 		{name: "named method on a sibling", request: "DELETE b/office", status: 405},
 		{name: "sibling keeps its protection", request: "GET b/office", status: 403},
 		{name: "path in another case with a slash", request: "GET b/ADMIN/", status: 403},

@@ -73,7 +73,9 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 
 	mutual := []string{withClient, withPodName, verifiesPods, withCustom, logOff}
 	canary := []string{"canary: 'true'", "canary-by-header: Canary"}
-	loginOf := func(url string) []string { return []string{"auth-url: '" + url + "'", "auth-response-headers: X-Login"} }
+	loginOf := func(url string) []string {
+		return []string{"auth-url: '" + url + "'", "auth-response-headers: X-Login"}
+	}
 	p.deploy(aliasedYAML("app", "moved", "/", inServer("if ($host != moved.x.org) { return 301 https://moved.x.org$request_uri; }")) +
 		ingressTo("next", "shop/moved-api", "moved.x.org/api", inLocation(readOnly)) +
 		ingressTo("app", "shop/moved-solver", "moved-alias.x.org"+someChallenge) +
@@ -103,6 +105,7 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 		{name: "canonical host", request: "GET moved/a", status: 200},
 		{name: "alias redirects to it", request: "GET moved-alias/a?b", status: 301, has: []string{"Location: https://moved.x.org/a?b"}},
 		{name: "alias redirects a sibling", request: "PUT moved-alias/api", status: 301},
+		{name: "canonical host with a rare method", request: "PROPFIND moved/a", status: 200},
 		{name: "sibling keeps limit_except", request: "PUT moved/api", status: 403},
 		{name: "challenge beside a redirect", request: "GET moved-alias" + someChallenge, status: 200},
 		{name: "maintenance on an alias", request: "POST down-alias/a", status: 503, has: []string{back}},
@@ -169,7 +172,7 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 func TestFeaturesTogether_AliasesStayOutOfTheLog(t *testing.T) {
 	effort.SkipIfShort(t)
 	objects := startApp(t, respondOK) +
-		aliasedYAML("web", "a", "/", inLocation("access_log off; limit_except GET { deny all; } if ($uri = /old) { return 301 /new; }")) +
+		aliasedYAML("web", "a", "/", inLocation("access_log off; limit_except GET PROPFIND { deny all; } if ($uri = /old) { return 301 /new; }")) +
 		aliasedYAML("web", "b", "/", logOff, inServer(maintenance)) +
 		aliasedYAML("web", "c", "/", logOff, "custom-headers: missing") +
 		aliasedYAML("web", "d", "/", logOff) + ingressTo("web", "shop/d-other", "d.x.org/other", inServer("if ($request_method = PUT) { return 405; }"))
@@ -178,7 +181,7 @@ func TestFeaturesTogether_AliasesStayOutOfTheLog(t *testing.T) {
 	out := renderEdited(t, withSetting(`accessLog.format: "%HU"`), objects)
 	configuration := strings.NewReplacer("log stdout len", "log "+socket+" len", "hard-stop-after", "nbthread 1\n hard-stop-after").Replace(string(out.Configuration))
 	address := startOnTCP(t, out.Output, configuration, "127.0.0.1")
-	for request, status := range map[string]int{"GET a/": 200, "PUT a/": 403, "GET a/old": 301, "GET b/": 503, "GET c/": 503, "GET d/": 200} {
+	for request, status := range map[string]int{"GET a/": 200, "PROPFIND a/": 200, "PUT a/": 403, "GET a/old": 301, "GET b/": 503, "GET c/": 503, "GET d/": 200} {
 		method, target, _ := strings.Cut(request, " ")
 		host, path, _ := strings.Cut(target, "/")
 		if got := exchange(t, dialTCP(t, "", address), method+" /"+path+"?"+host+" HTTP/1.1", "Host: "+host+"-alias.x.org"); got.status != status {
@@ -207,10 +210,15 @@ func TestFeaturesTogether_Views(t *testing.T) {
 	out := renderObjects(t, podsYAML("web", 8000)+withPaths("few", 20)+withPaths("many", 800)+withPaths("other", 20)+
 		aliasedYAML("web", "cached", "/", inLocation("expires 1h;"))+
 		aliasedYAML("web", "limited", "/", inLocation("limit_except GET { deny all; }"))+
-		aliasedYAML("web", "down", "/", inServer(maintenance))+ingressTo("web", "shop/solver", "down-alias.x.org"+someChallenge))
-	for _, name := range strings.Fields("few few-paths many many-paths other cached limited down solver") {
+		aliasedYAML("web", "down", "/", inServer(maintenance))+ingressTo("web", "shop/solver", "down-alias.x.org"+someChallenge)+
+		aliasedYAML("web", "office", "/", inServer("allow 192.0.2.1; deny all;"))+ingressTo("web", "shop/host-solver", "office.x.org"+someChallenge))
+	for name, want := range map[string]views.RouteState{
+		"few": views.RouteServed, "few-paths": views.RouteServed, "other": views.RouteServed, "many": views.RouteClosed, "many-paths": views.RouteClosed,
+		"cached": views.RouteServed, "limited": views.RouteServed, "solver": views.RouteServed, "host-solver": views.RouteServed,
+	} {
 		view := settledView(t, out, "shop/"+name)
-		t.Logf("%s: %+v %.600s %v %.500s", name, view.RouteSummary, fmt.Sprint(view.Problems), view.Snippets, fmt.Sprint(view.Routes))
-		_ = views.RouteServed
+		if isExplained := view.Reason != ""; view.State != want || isExplained != (want == views.RouteClosed) {
+			t.Errorf("%s: got %+v, want %s, with a reason only if it is closed", name, view.RouteSummary, want)
+		}
 	}
 }

@@ -32,6 +32,7 @@ func (p *protector) confineToNamespaces(s *site, forHost []*model.Route, byPath 
 		if p.reserveCopies(s, directive, textBytes, r) {
 			byPath[r.From] = slices.Insert(byPath[r.From], 0, new(*directive))
 		} else {
+			p.reportOmitted(s, directive, r)
 			closeRoute(r)
 		}
 	}

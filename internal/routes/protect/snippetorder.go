@@ -48,7 +48,9 @@ func (p *protector) orderSnippets(s *site) {
 	if at := slices.IndexFunc(forHost, func(r *model.Route) bool { return r.Path.IsConditional() }); at >= 0 {
 		// The requests that fail its tests are matched against copies of all later rows.
 		others := slices.DeleteFunc(slices.Concat(s.Routes, all), func(r *model.Route) bool { return r.From.Object == forHost[at].From.Object })
-		o.closesLaterPaths = !p.reserveCopies(s, forHost[at], 0, others...)
+		if !p.reserveCopies(s, forHost[at], 0, others...) {
+			o.omitted = forHost[at]
+		}
 	}
 
 	if s.HasExpressions() {
@@ -95,8 +97,8 @@ type snippetOrder struct {
 	ordered []*model.Route
 	// unplacedForHost has the routes of server-snippets that are not in ordered yet.
 	unplacedForHost []*model.Route
-	// closesLaterPaths is set once such a route is left out, because the paths after it would get its requests.
-	closesLaterPaths bool
+	// omitted is the first such route that is left out. The paths after it are closed, because they would get its requests.
+	omitted          *model.Route
 	placed           map[model.Key]bool
 	stepsByNamespace map[string]int
 }
@@ -111,9 +113,8 @@ func (o *snippetOrder) placeForHost(minPrefixBytes int) {
 		isShorterPrefix := length > 0 && length < minPrefixBytes
 		if isShorterPrefix {
 			remaining = append(remaining, r)
-		} else if !o.closesLaterPaths {
-			fits := o.place(r)
-			o.closesLaterPaths = !fits
+		} else if o.omitted == nil && !o.place(r) {
+			o.omitted = r
 		}
 	}
 
@@ -122,7 +123,8 @@ func (o *snippetOrder) placeForHost(minPrefixBytes int) {
 
 // placePath places the routes of a path's configuration-snippet, and then the path's own route r.
 func (o *snippetOrder) placePath(r *model.Route, snippets []*model.Route) {
-	if o.closesLaterPaths {
+	if o.omitted != nil {
+		o.reportOmitted(o.site, o.omitted, r)
 		o.ordered = append(o.ordered, o.closeExceptChallenge(o.site, r)...)
 	}
 

@@ -156,3 +156,13 @@ func (p *protector) reserveCopies(s *site, directive *model.Route, extraBytes in
 	p.copiedBytes[directive.From.Namespace] = total
 	return true
 }
+
+// reportOmitted tells another Ingress why its route r is about to be closed: a directive of a server-snippet is left out.
+func (p *protector) reportOmitted(s *site, directive, r *model.Route) {
+	if !hasMember(r) || r.From.Object == directive.From.Object || r.IsClosed() || r.Path.Challenge() != "" {
+		return
+	}
+
+	p.problems.Report(r.From.At(parse.AnnotationsField), model.ReasonPathUnsupported,
+		"host %s: requests get 403, because the server-snippet of %s exceeds a limit; see the events of that Ingress", s.Name, directive.From.Object)
+}
