@@ -93,6 +93,11 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 		aliasedYAML("vault", "vault", "/", sslPassthrough, withCustom, withClient) + ingressTo("vault-next", "shop/vault-canary", "vault.x.org/", canary...) +
 		aliasedYAML("pod", "sealed", "/", sslPassthrough, inLocation(maintenance)) +
 		ingressTo("sso", "shop/sso", "sso.x.org/", sslPassthrough) + aliasedYAML("app", "staff", "/", loginOf("https://sso.x.org/check")...) +
+		strings.Replace(aliasedYAML("app", "renewing", "/", inServer("location /private { deny all; } if ($request_method = PUT) { return 405; }")),
+			"rules: [", "rules: [{host: renewing-alias.x.org"+strings.TrimSuffix(pathToWeb(someChallenge), "]")+", ", 1) +
+		ingressTo("next", "shop/renewing-open", "renewing.x.org/private/open") +
+		aliasedYAML("app", "trial", "/") + ingressTo("next", "shop/trial-canary", "trial.x.org/", append(canary, inLocation(readOnly))...) +
+		ingressTo("app", "shop/wild", "*.wild.x.org/", "server-alias: tame.x.org", inLocation(`if ($host ~ ^a\.) { return 410; }`+readOnly)) +
 		aliasedYAML("next", "login", "/") + aliasedYAML("app", "guests", "/", loginOf("https://login-alias.x.org/check")...))
 
 	const back = "Back at 18:00"
@@ -118,6 +123,16 @@ func TestFeaturesTogether_Requests(t *testing.T) {
 		{name: "limit_except on an alias", request: "PUT limited-alias/", status: 403},
 		{name: "limit_except below a challenge", request: "PUT limited-alias" + someChallenge + "/x", status: 403},
 		{name: "limit_except through a challenge", request: "PUT limited-alias" + someChallenge + "/..;/..;/..;/x", status: 400},
+		{name: "challenge in the Ingress", request: "GET renewing-alias" + someChallenge, status: 200},
+		{name: "location during a renewal", request: "GET renewing-alias/private", status: 403},
+		{name: "condition during a renewal", request: "PUT renewing-alias/a", status: 405},
+		{name: "other method during a renewal", request: "GET renewing-alias/a", status: 200},
+		{name: "longer path of the host", request: "GET renewing/private/open", status: 200},
+		{name: "longer path during a renewal", request: "GET renewing-alias/private/open", status: 200},
+		{name: "limit_except only on the canary", request: "PUT trial-alias/", header: "Canary: always", status: 200, has: []string{"<app "}},
+		{name: "condition below a wildcard", request: "GET a.wild/", status: 410},
+		{name: "alias of a wildcard", request: "GET tame/", status: 200},
+		{name: "limit_except on the alias of a wildcard", request: "PUT tame/", status: 403},
 		{name: "all directives", request: "GET all/v1/a?b", status: 200, has: append(rewritten, "<mutual ann /a?b>")},
 		{name: "all directives and a rewrite", request: "GET all/v1/old/a", status: 200, has: append(rewritten, "<mutual ann /new/a>")},
 		{name: "all directives and a canary", request: "GET all/v1/a", header: "Canary: always", status: 200, has: append(rewritten, "<mutual-next ann /a>")},
