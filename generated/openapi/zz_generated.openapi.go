@@ -2992,7 +2992,14 @@ func schema_pkg_apis_retained_v1alpha1_RoutePath(ref common.ReferenceCallback) c
 					},
 					"backendVerified": {
 						SchemaProps: spec.SchemaProps{
-							Description: "backendVerified is true if the proxies verify the certificates of the Service's pods, because of a BackendTLSPolicy.",
+							Description: "backendVerified is true if the proxies verify the certificates of the Service's pods, because of a BackendTLSPolicy or the annotation proxy-ssl-verify.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"backendClientCertificate": {
+						SchemaProps: spec.SchemaProps{
+							Description: "backendClientCertificate is true if the proxies present the certificate of the annotation proxy-ssl-secret to those pods.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
