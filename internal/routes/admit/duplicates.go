@@ -12,6 +12,9 @@ import (
 // The oldest object gets a path, with one exception: a newer object of its namespace takes the path if only that object
 // checks the clients of their common Service. Otherwise the protection would have no effect. It does so even while it is
 // closed or not served yet, and package protect then closes the path.
+//
+// If their Services differ, the older object keeps the path, but no canary or standby may lead from there to the newer
+// object's Service. See ProtectedDuplicate.
 
 // pathClaim is the drafts of one revision for one path. There are several if they are weighted backends.
 type pathClaim struct {
@@ -20,10 +23,20 @@ type pathClaim struct {
 	drafts   []*parse.Draft
 }
 
+// declaredPath identifies a path of an object on one site. The routes of its configuration-snippet have the same value.
+type declaredPath struct {
+	from model.Origin
+	site model.SiteName
+}
+
+// checkersByService has, for one path, the oldest object that checks the clients of each Service.
+type checkersByService map[model.Object]model.Object
+
 // preferProtected takes the drafts that lose to a newer object out of Member.Admitted, and reports them.
 func (h *Hosts) preferProtected(members []*Member, problems model.Problems) {
 	winners := map[model.Key]*parse.Draft{}
 	for key, claims := range h.claimsOnCheckedPaths(members) {
+		h.recordDuplicates(claims)
 		if at := slices.IndexFunc(claims, func(c pathClaim) bool { return c.overrides(claims[0]) }); at > 0 {
 			winners[key] = claims[at].drafts[0]
 			h.ceded.Insert(key)
@@ -46,6 +59,31 @@ func (h *Hosts) preferProtected(members []*Member, problems model.Problems) {
 			return true
 		})
 	}
+}
+
+// recordDuplicates takes the claims on one path, and records the results of ProtectedDuplicate.
+func (h *Hosts) recordDuplicates(claims []pathClaim) {
+	if len(claims) < 2 {
+		return
+	}
+
+	checkers := checkersByService{}
+	for _, c := range slices.Backward(claims) {
+		for _, draft := range c.drafts {
+			if !c.revision.ChecksClients() {
+				h.duplicates[declaredPath{from: draft.From, site: draft.Site}] = checkers
+			} else if draft.To != nil {
+				checkers[draft.Target()] = c.member.Object
+			}
+		}
+	}
+}
+
+// ProtectedDuplicate returns an object that declares the route's path for a Service, and checks its clients although the
+// route does not. That object may be closed or not served yet.
+func (h *Hosts) ProtectedDuplicate(r *model.Route, service model.Object) (duplicate model.Object, found bool) {
+	duplicate, found = h.duplicates[declaredPath{from: r.From, site: r.Site}][service]
+	return duplicate, found
 }
 
 // IsCeded reports whether a path has gone to a newer object, because only that one protects it.

@@ -176,7 +176,10 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 		_, unverifiable = r.verificationFor(route, name, findPort(service, to.Port))
 	}
 
+	duplicate, hasDuplicate := r.Hosts.ProtectedDuplicate(route, name)
 	switch {
+	case hasDuplicate && name != route.Service():
+		refuse(fmt.Sprintf("is protected on the same path by %s; remove the path from one of the Ingresses", duplicate))
 	case split.Selector != nil && slices.ContainsFunc(route.Action.Splits, func(s model.Split) bool { return s.Selector != nil }):
 		r.problems.Add(split.Ignored("the path has an older canary; delete one of them"))
 	case service == nil:
