@@ -75,7 +75,9 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 
 	for _, each := range s.shadows.byNamespace[r.From.Namespace] {
 		isCovered := length <= each.maxLength && hasPrefixFold(path, each.prefix)
-		if isCovered && each.rank != r.Rank && r.Path.Kind != model.Fallback {
+		// On a host, closeHost hides the default backend behind a closed route. Without a host, that would hide those of other namespaces.
+		isSpared := r.Path.Kind == model.Fallback && (s.Name != model.AnySite || each.maxLength != anyLength || !hasMember(r))
+		if isCovered && each.rank != r.Rank && !isSpared {
 			p.problems.Report(r.From, model.ReasonPathTaken,
 				"host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
 				s.Name.Host, model.Quote(path), p.members[each.rank].Object)
