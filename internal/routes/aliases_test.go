@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 )
@@ -157,5 +158,18 @@ func TestDecide_AliasAsksAuthenticationServerOfHost(t *testing.T) {
 	const want = "[alias.example>a_web_80 x.example>a_web_80]"
 	if got := authTargets(t, decide(t, in, optionsOf(t, ""))); got != want {
 		t.Errorf("targets = %s, want %s", got, want)
+	}
+}
+
+func TestDecide_HeldAliasWithoutRoomClosesBroaderRoutes(t *testing.T) {
+	// The names exceed the namespace's room for reserved hosts.
+	long := strings.Repeat(strings.Repeat("h", 50)+".", 4)
+	names := numbered(25, long+"n%d.test", ",")
+	in := inputOf(t, "1 a/open /; 2 a/site x.example/; held 3 a/admin x.example/admin")
+	in.Held.Ingresses[0].Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8 & server-alias=" + names)
+
+	result := decide(t, in, optionsOf(t, "tenants: {hostlessNamespaces: [a]}"))
+	if got := routeRequests(result)["other.test/ GET"]; got.Backend != rows.ClosedBackend {
+		t.Errorf("the hostless rule has the row %+v, want a closed route", got)
 	}
 }

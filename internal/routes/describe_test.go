@@ -36,6 +36,13 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 			fmt.Fprintln(&out, "passthrough", describeRoute(site.Name.Host, site.Passthrough))
 		}
 	}
+	for _, i := range slices.Concat(in.Waiting.Ingresses, in.Held.Ingresses) {
+		for name := range strings.SplitSeq(i.Annotations["nginx.ingress.kubernetes.io/server-alias"], ",") {
+			if site := r.Fleet.Site(name); site != nil && len(site.Routes) == 0 {
+				fmt.Fprintln(&out, "reserved alias", name)
+			}
+		}
+	}
 	for _, host := range r.Fleet.GatewayHosts {
 		for _, scheme := range slices.Sorted(maps.Keys(host.Tables)) {
 			for _, table := range host.Tables[scheme] {

@@ -28,6 +28,9 @@ type Member struct {
 	HasHost  bool
 	// Aliases maps hosts to the names that redirect to them.
 	Aliases map[string]string
+	// exposedAliases are the names in the server-alias of Pending whose host is protected, and whose requests a wildcard or
+	// a hostless rule of the namespace would get meanwhile. UnreservedAliases are those for which there is no room.
+	exposedAliases, UnreservedAliases []string
 }
 
 // Revisions pairs each rendered object with its waiting or held revision, and adds the pending objects for which inFleet

@@ -19,12 +19,15 @@ type pathChanges struct {
 	addsExpression bool
 	// startsHTTPSRedirect is also true if a path is no longer exempt from the fleet's redirect.
 	startsHTTPSRedirect bool
+	// changesAliases means that a name of server-alias is added, removed or moved to another host. Even a new one can deny
+	// requests, because it takes its name from the alias of a newer Ingress, whose host may have other protections.
+	changesAliases bool
 }
 
 type draftPair struct{ served, edited *parse.Draft }
 
 func (c pathChanges) mayDeny() bool {
-	return c.removesPath || c.addsExpression || c.startsHTTPSRedirect
+	return c.removesPath || c.addsExpression || c.startsHTTPSRedirect || c.changesAliases
 }
 
 // servedPath is a valid path of the served revision. Each Widening is the largest among the drafts of a revision.
@@ -82,5 +85,8 @@ func comparePaths(before, after *parse.Declaration) (changes pathChanges) {
 	for _, path := range served {
 		changes.removesPath = changes.removesPath || !path.isKept || path.editedWidening < path.widening
 	}
+
+	hasSameNames := sets.New(before.ServerAliases.Names...).Equal(sets.New(after.ServerAliases.Names...))
+	changes.changesAliases = !hasSameNames || before.ServerAliases.Host != after.ServerAliases.Host
 	return changes
 }

@@ -2,6 +2,7 @@ package admit
 
 import (
 	"slices"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -23,12 +24,15 @@ const (
 // The requests for a host without a site fall through to a wildcard or a hostless rule. For example, those for a held
 // admin.example.org with a password would reach *.example.org, whose routes would then have to be closed. Such hosts are
 // urgent, and are reserved before all others. Within each group, the namespaces take turns.
+//
+// The aliases in exposedAliases are urgent too. reserveHosts sets that field.
 func reserveHosts(members []*Member) sets.Set[model.NamespaceSite] {
 	if !slices.ContainsFunc(members, func(m *Member) bool { return m.Pending != nil }) {
 		return nil
 	}
 
 	reserved := servedHosts(members) // these need no further room
+	findExposedAliases(members, reserved)
 	urgent, others := pendingHosts(members, reserved)
 
 	queue := hostQueue{queued: sets.New[model.NamespaceSite](), bytesByNamespace: map[string]int{}}
@@ -76,16 +80,68 @@ func pendingHosts(members []*Member, served sets.Set[model.NamespaceSite]) (urge
 				continue
 			}
 
-			wildcard := model.HostSite(model.WildcardOf(rule.Site.Host))
-			fallsThrough := rule.Site.IsTable() || served.HasAny(own(wildcard), own(model.AnySite))
+			fallsThrough := rule.Site.IsTable() || hasBroaderRule(served, m.Namespace, rule.Site.Host)
 			if fallsThrough && m.Pending.Protects() {
 				urgent = append(urgent, own(rule.Site))
 			} else {
 				others = append(others, own(rule.Site))
 			}
 		}
+
+		for _, name := range m.exposedAliases {
+			urgent = append(urgent, own(model.HostSite(name)))
+		}
 	}
 	return urgent, others
+}
+
+// hasBroaderRule reports whether a namespace serves the wildcard above a host, or has a rule without a host.
+func hasBroaderRule(served sets.Set[model.NamespaceSite], namespace, host string) bool {
+	return served.HasAny(namespaceHostSite(namespace, model.WildcardOf(host)), namespaceHostSite(namespace, model.AnyHost))
+}
+
+func namespaceHostSite(namespace, host string) model.NamespaceSite {
+	return model.NamespaceSite{Namespace: namespace, Site: model.HostSite(host)}
+}
+
+// findExposedAliases sets Member.exposedAliases.
+func findExposedAliases(members []*Member, served sets.Set[model.NamespaceSite]) {
+	protected := sync.OnceValue(func() sets.Set[model.NamespaceSite] { return protectedHosts(members) })
+	for _, m := range members {
+		if m.Pending == nil {
+			continue
+		}
+
+		host := m.Pending.ServerAliases.Host
+		for _, name := range m.Pending.ServerAliases.Names {
+			fallsToOwnHost := model.WildcardOf(name) == host
+			if fallsToOwnHost || !hasBroaderRule(served, m.Namespace, name) {
+				continue
+			}
+			if protected().HasAny(namespaceHostSite(m.Namespace, host), namespaceHostSite(m.Namespace, model.WildcardOf(host))) {
+				m.exposedAliases = append(m.exposedAliases, name)
+			}
+		}
+	}
+}
+
+// protectedHosts returns the hosts on which a served or a pending revision of a namespace has a protection.
+func protectedHosts(members []*Member) sets.Set[model.NamespaceSite] {
+	hosts := sets.New[model.NamespaceSite]()
+	add := func(m *Member, rules []parse.Rule) {
+		for _, rule := range rules {
+			hosts.Insert(model.NamespaceSite{Namespace: m.Namespace, Site: rule.Site})
+		}
+	}
+	for _, m := range members {
+		if m.Served && (m.Protects() || m.Withdrawn) {
+			add(m, m.Rules)
+		}
+		if m.Pending != nil && m.Pending.Protects() {
+			add(m, m.Pending.Rules)
+		}
+	}
+	return hosts
 }
 
 func (m *Member) pendingRules() []parse.Rule {

@@ -62,6 +62,33 @@ func (h *Hosts) addServerAliases(members []*Member, problems model.Problems) {
 	}
 }
 
+// reserveServerAliases gives an empty site to each exposed alias that a pending revision would get. For example, while an
+// Ingress with a password and an alias is held, a hostless rule for the same Service must not serve the alias.
+func (h *Hosts) reserveServerAliases(members []*Member) {
+	protectedWildcards := sync.OnceValue(h.protectedWildcards)
+	for _, m := range members {
+		if len(m.exposedAliases) == 0 {
+			continue
+		}
+		// Only a rule keeps the revision from its host. Another namespace's wildcard yields once it is served.
+		if owner := h.ownerByRule(m.Pending.ServerAliases.Host); !owner.IsZero() && owner.Namespace != m.Namespace {
+			continue
+		}
+
+		pending := &Member{Declaration: m.Pending}
+		for _, name := range m.exposedAliases {
+			_, isRefused := h.refuseAlias(pending, name, protectedWildcards())
+			switch {
+			case isRefused || h.sites[name] != nil:
+			case h.reserved.Has(namespaceHostSite(m.Namespace, name)):
+				h.addSite(name)
+			default:
+				m.UnreservedAliases = append(m.UnreservedAliases, name)
+			}
+		}
+	}
+}
+
 // refuseAlias returns the problem of an alias that cannot have its name.
 func (h *Hosts) refuseAlias(m *Member, name string, protectedWildcards sets.Set[string]) (p model.Problem, isRefused bool) {
 	const noEffect = "server-alias has no effect for %s, "
@@ -83,7 +110,7 @@ func (h *Hosts) refuseAlias(m *Member, name string, protectedWildcards sets.Set[
 	case protectedWildcards.Has(wildcard) && wildcard != model.WildcardOf(host):
 		// The routes of the host know nothing about the paths that this wildcard protects.
 		return m.AliasProblem(noEffect+"which a wildcard with protections serves; add a rule for that name", name).AsDependent(), true
-	case len(h.sites[host].Aliases) == parse.MaxServerAliases:
+	case len(h.AliasesOf(host)) == parse.MaxServerAliases:
 		return m.AliasProblem(noEffect+"because host %s already has %d aliases; add a rule for that name", name, host, parse.MaxServerAliases), true
 	}
 	return p, false
