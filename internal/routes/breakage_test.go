@@ -72,6 +72,7 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 		},
 		{name: "port", editAfter: func(i *networkingv1.Ingress) { firstBackend(i).Port.Number = 81 }, cause: "no usable port 81"},
 
+		{name: "unchanged alias", before: "server-alias=y.example", after: typo + " & server-alias=y.example", cause: "proxy-read-timeout is invalid"},
 		{name: "body size", before: "proxy-body-size=1g", after: "proxy-body-size=10MB", cause: "proxy-body-size is invalid"},
 		{name: "second typo", before: typo, after: typo + " & affinity=cooky", cause: "affinity is invalid"},
 
@@ -98,6 +99,9 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 			name: "repair of another path", pathsBefore: "x.example/a x.example/b", paths: "x.example/a x.example/b", editAfter: mistypeService,
 			editBefore: func(i *networkingv1.Ingress) { i.Spec.Rules[1].HTTP.Paths[0].Backend.Service.Name = "gone" },
 		},
+		{name: "new alias", after: typo + " & server-alias=y.example"},
+		{name: "removed alias", before: "server-alias=y.example", after: typo},
+		{name: "moved alias", before: "server-alias=y.example", after: typo + " & server-alias=y.example", paths: "x.example/a a.example/"},
 		{name: "narrowed path", after: typo, paths: "=x.example/a"},
 		{name: "closed before", before: "backend-protocol=HTTP2", after: typo},
 		{name: "canary", before: "canary=true", after: "canary=true", editAfter: mistypeService},
@@ -174,6 +178,39 @@ func accessOf(r *Result, request string, row rows.Route) (access model.Access, i
 	return access, false
 }
 
+// leadsTo reports whether a row can send requests to a Service of its namespace, even through a canary or a standby.
+func leadsTo(r *Result, request string, row rows.Route, service string) bool {
+	host, _, _ := strings.Cut(request, "/")
+	isOfService := func(split model.Split) bool { return split.Backend.Service.Name == service }
+	for route := range r.Fleet.Routes {
+		isOfRow := route.From.Object == row.Object() && route.Service().Name == row.Service && route.Site.Covers(host)
+		if isOfRow && slices.ContainsFunc(route.Action.Splits, isOfService) {
+			return true
+		}
+	}
+	return row.Service == service
+}
+
+// isDuplicateOfFirstPath reports whether two rows belong to an edit and to another Ingress that declares the edit's first
+// path too, and whether the row older belongs to the older of them.
+func isDuplicateOfFirstPath(in *Input, edit *networkingv1.Ingress, older, newer rows.Route) bool {
+	first := edit.Spec.Rules[0]
+	isSame := func(rule networkingv1.IngressRule) bool {
+		return rule.Host == first.Host && rule.HTTP.Paths[0].Path == first.HTTP.Paths[0].Path
+	}
+
+	var names []string // oldest first
+	for _, i := range in.Ingresses {
+		if i.Name == edit.Name || slices.ContainsFunc(i.Spec.Rules, isSame) {
+			names = append(names, i.Name)
+		}
+	}
+
+	olderAt := slices.Index(names, older.RowName)
+	isOfEdit := older.RowName == edit.Name || newer.RowName == edit.Name
+	return isOfEdit && olderAt >= 0 && olderAt < slices.Index(names, newer.RowName)
+}
+
 // enforces reports whether got has all protections of want.
 func enforces(got, want model.Access) bool {
 	keeps := func(got, want any) bool { return reflect.ValueOf(want).IsZero() || reflect.DeepEqual(got, want) }
@@ -187,6 +224,7 @@ func deniesEveryone(a model.Access) bool {
 }
 
 func TestAdmit_TypoOpensNothingThatTheCorrectEditDenies(t *testing.T) {
+	const mistypedService = "wbe"
 	typos := []string{"proxy-read-timeout=6O", "backend-protocol=HTTP2", "session-cookie-secure=sure", "from-to-www-redirect=yes"}
 	additions := append([]string{
 		"server-snippet=location /api/v1 { deny all; }", "configuration-snippet=allow 10.0.0.0/8; deny all;",
@@ -226,7 +264,7 @@ func TestAdmit_TypoOpensNothingThatTheCorrectEditDenies(t *testing.T) {
 		}
 		mistyped := correct.DeepCopy()
 		if random.IntN(3) == 0 {
-			firstBackend(mistyped).Name = "wbe"
+			firstBackend(mistyped).Name = mistypedService
 		} else {
 			for key, value := range annotationsOf(typos[random.IntN(len(typos))]) {
 				mistyped.Annotations[key] = value
@@ -256,6 +294,15 @@ func TestAdmit_TypoOpensNothingThatTheCorrectEditDenies(t *testing.T) {
 			if !isForwarded || gotRows[request].Namespace != wantRow.Namespace {
 				continue // another namespace cannot route to the protected Service
 			}
+			if firstBackend(mistyped).Name == mistypedService && isDuplicateOfFirstPath(in, mistyped, gotRows[request], wantRow) {
+				// The older of two duplicates keeps its path unless both name the same Service. If the typo is in the newer one,
+				// no Ingress protects that Service any longer. If it is in the older one, no request may reach that Service.
+				isInNewer := wantRow.RowName == mistyped.Name
+				if isInNewer || !leadsTo(got, request, gotRows[request], firstBackend(correct).Name) {
+					continue
+				}
+			}
+
 			isProtected := !isClosed && enforces(gotAccess, wantAccess)
 			if !isProtected && !deniesEveryone(gotAccess) {
 				t.Errorf("seed %d (hold: %q): %s goes to %+v, want %+v\nbefore: %s\nafter: %s",

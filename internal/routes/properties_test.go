@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
 var propertyCases = flag.Uint64("cases", 256, "number of random fleets for each property")
@@ -32,6 +33,9 @@ var sampleAnnotations = []string{
 	"server-snippet=deny all;", "configuration-snippet=deny all;",
 	"app-root=/app", "from-to-www-redirect=true", "permanent-redirect=https://y.example", "ssl-redirect=true", "service-upstream=true", "affinity=cookie",
 	"upstream-hash-by=$host", "backend-protocol=HTTPS", "enable-cors=true", "proxy-read-timeout=600", "canary=true", "default-backend=web",
+	"server-alias=other.test", "server-alias=b.x.example", "configuration-snippet=limit_except GET { deny all; }",
+	"configuration-snippet=if ($uri = /api) { return 403; }", "server-snippet=if ($uri = /api) { return 403; }", `configuration-snippet=return 503 "text";`,
+	"configuration-snippet=expires 1h;", "enable-access-log=false", "proxy-cookie-path=/ /app", "proxy-buffering=on",
 }
 
 func randomFleet(t *testing.T, seed uint64) (*Input, parse.Options) {
@@ -55,7 +59,45 @@ func randomFleet(t *testing.T, seed uint64) (*Input, parse.Options) {
 
 var compiled = map[string]*regexp.Regexp{}
 
-// routeRequests looks sample requests up in the maps, as the Ingress library does.
+func matchesRegexp(pattern, text string) bool {
+	if compiled[pattern] == nil {
+		compiled[pattern] = regexp.MustCompile(pattern)
+	}
+	return compiled[pattern].MatchString(text)
+}
+
+// matchesRow reports whether the key of a row in a map of expressions matches a request.
+func matchesRow(key, site, path string) bool {
+	host, pattern, _ := strings.Cut(key, `\|`)
+	flags, _, _ := strings.Cut(host, "^")
+	return matchesRegexp(host+"$", site) && matchesPath(flags, pattern, path)
+}
+
+// matchesPath evaluates the lookaheads at the start of a pattern itself, because package regexp has none.
+func matchesPath(flags, pattern, path string) bool {
+	if !strings.HasPrefix(pattern, "(?=") {
+		return matchesRegexp(flags+"^(?:"+pattern+")", path)
+	}
+
+	depth := 0
+	for at := 0; at < len(pattern); at++ {
+		switch pattern[at] {
+		case '\\':
+			at++
+		case '(':
+			depth++
+		case ')':
+			depth--
+		}
+		if depth == 0 {
+			return matchesPath(flags, pattern[len("(?="):at], path) && matchesPath(flags, pattern[at+1:], path)
+		}
+	}
+	panic("unbalanced lookahead in " + pattern)
+}
+
+// routeRequests looks sample requests up in the maps, as the Ingress library does. The keys have the form "HOST/PATH METHOD".
+// It does not run the second scan: the only conditional directive in sampleAnnotations applies to POST, and not to GET.
 func routeRequests(r *Result) map[string]rows.Route {
 	table := func(name string) (keys []string, values map[string]string) {
 		text, _ := r.Map(name) // a host without expressions has no such map
@@ -74,7 +116,7 @@ func routeRequests(r *Result) map[string]rows.Route {
 	_, prefixes := table("string-prefix")
 	_, settings := table("settings")
 	out := map[string]rows.Route{}
-	for _, host := range []string{"x.example", "a.x.example", "z.x.example", "shared.example", "other.test"} {
+	for _, host := range []string{"x.example", "a.x.example", "b.x.example", "z.x.example", "shared.example", "other.test"} {
 		sites := []string{host, model.WildcardOf(host), model.AnyHost}
 		site := sites[slices.IndexFunc(sites, func(s string) bool { return hosts[s] != "" })]
 		patterns, scan := table("regex-" + settings[site+"|regex"])
@@ -83,20 +125,20 @@ func routeRequests(r *Result) map[string]rows.Route {
 			for key := site + path + "/"; value == "" && key != site; key = key[:len(key)-1] {
 				value = prefixes[key]
 			}
-			for _, pattern := range patterns {
-				if scan[pattern] == "!" {
-					continue
-				}
-				if compiled[pattern] == nil {
-					compiled[pattern] = regexp.MustCompile(strings.ReplaceAll(pattern, "(?=", "(?:"))
-				}
-				if compiled[pattern].MatchString(site + "|" + path) {
-					value = cmp.Or(strings.TrimPrefix(scan[pattern], "-"), value)
-					break
-				}
-			}
 
-			out[host+path] = rows.ReadRoute(cmp.Or(value, hosts[site]))
+			for _, method := range []string{"GET", "POST"} {
+				scanned := ""
+				for _, key := range patterns {
+					pattern, condition := urlpath.CutCondition(key)
+					applies := scan[key] != "!" && (condition == "" || method == "POST")
+					if applies && matchesRow(pattern, site, path) {
+						scanned = strings.TrimPrefix(scan[key], "-")
+						break
+					}
+				}
+
+				out[host+path+" "+method] = rows.ReadRoute(cmp.Or(scanned, value, hosts[site]))
+			}
 		}
 	}
 
@@ -175,7 +217,13 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 		missing := sets.KeySet(before)
 		for r := range f.Routes {
 			missing.Delete(r.Key())
-			allowed := before[r.Key()]
+			original := *r
+			if host := hosts.ServerAlias(r.Site.Host).Host; host != "" {
+				original.Site = model.HostSite(host) // an alias may only copy the routes of its host
+			}
+
+			allowed := before[original.Key()]
+			allowed.Site = r.Site
 			allowed.Access.Guard = r.Access.Guard
 			allowed.Access.Siblings = r.Access.Siblings
 			allowed.Path.Widened = allowed.Path.Widened && r.Path.Widened
