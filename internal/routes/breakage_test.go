@@ -211,6 +211,12 @@ func isDuplicateOfFirstPath(in *Input, edit *networkingv1.Ingress, older, newer 
 	return isOfEdit && olderAt >= 0 && olderAt < slices.Index(names, newer.RowName)
 }
 
+// staysWithProtected reports whether a row belongs to a protected Ingress, and got the request before the edit too.
+func staysWithProtected(d *Decider, before *Input, request string, row rows.Route) bool {
+	isProtected := func(i *networkingv1.Ingress) bool { return i.Name == row.RowName && d.Parse(i).Protects() }
+	return slices.ContainsFunc(before.Ingresses, isProtected) && routeRequests(d.Decide(before))[request] == row
+}
+
 // enforces reports whether got has all protections of want.
 func enforces(got, want model.Access) bool {
 	keeps := func(got, want any) bool { return reflect.ValueOf(want).IsZero() || reflect.DeepEqual(got, want) }
@@ -301,6 +307,10 @@ func TestAdmit_TypoOpensNothingThatTheCorrectEditDenies(t *testing.T) {
 				if isInNewer || !leadsTo(got, request, gotRows[request], firstBackend(correct).Name) {
 					continue
 				}
+			}
+
+			if isClosed && wantRow.RowName == correct.Name && !d.Parse(correct).Protects() && staysWithProtected(d, in, request, gotRows[request]) {
+				continue // the edit's open path is closed only because it would take the requests of that protected route
 			}
 
 			isProtected := !isClosed && enforces(gotAccess, wantAccess)
