@@ -2928,10 +2928,10 @@ func schema_pkg_apis_retained_v1alpha1_RoutePath(ref common.ReferenceCallback) c
 					},
 					"pathType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "pathType says how the path is matched.\n\nPossible enum values:\n - `\"DefaultBackend\"` matches the requests that no other path matches.\n - `\"Exact\"` matches only the path itself.\n - `\"Prefix\"` matches whole segments, so /a matches /a/b but not /ab.\n - `\"RegularExpression\"` matches a regular expression.\n - `\"StringPrefix\"` matches characters, so /a also matches /ab.",
+							Description: "pathType says how the path is matched.\n\nPossible enum values:\n - `\"DefaultBackend\"` matches the requests that no other path matches.\n - `\"Exact\"` matches only the path itself.\n - `\"Prefix\"` matches whole segments, so /a matches /a/b but not /ab.\n - `\"RegularExpression\"` matches a regular expression.\n - `\"Snippet\"` matches the requests of a snippet's directive. The path describes them, as in /app (snippet limit_except GET HEAD).\n - `\"StringPrefix\"` matches characters, so /a also matches /ab.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"DefaultBackend", "Exact", "Prefix", "RegularExpression", "StringPrefix"},
+							Enum:        []interface{}{"DefaultBackend", "Exact", "Prefix", "RegularExpression", "Snippet", "StringPrefix"},
 						},
 					},
 					"matches": {

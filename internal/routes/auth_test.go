@@ -98,6 +98,19 @@ func TestMissingEntries_NamesMissingAuthURLs(t *testing.T) {
 	}
 }
 
+func TestMissingEntries_NamesPassthroughServiceWithHTTPS(t *testing.T) {
+	in := inputOf(t, "1 b/b sso.example/ x.example/oauth2; 2 a/a x.example/")
+	for _, i := range in.Ingresses {
+		i.Annotations = annotationsOf(map[string]string{"a": "auth-url=https://$host/oauth2/auth", "b": "ssl-passthrough=true"}[i.Namespace])
+	}
+
+	result := decide(t, in, optionsOf(t, "tenants: {passthroughNamespaces: [b], sharedHosts: [x.example]}"))
+	got := fmt.Sprint(result.MissingEntries("", func(model.Origin) bool { return true })["tenants.authURLs"])
+	if want := "[https://web.b.svc:80/oauth2/auth]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func clientCASecret(namespace, name string, ca []byte) *secrets.Secret {
 	return secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Data: map[string][]byte{"ca.crt": ca}})
 }

@@ -77,7 +77,7 @@ func TestFeatures_ShowInViewsDiffChangeLogAndCheck(t *testing.T) {
 	const (
 		host     = "shop.example"
 		forwards = "Served Public; shop.example/ Forward web:80 Public"
-		closed   = "Closed None RefusedBySnippet; shop.example/ Close None"
+		closed   = "Unavailable None RefusedBySnippet; shop.example/ Close None"
 		opened   = "app Opened: None -> Public"
 		token    = "hunter2"
 	)

@@ -347,9 +347,16 @@ func TestView_AgreesWithRequests(t *testing.T) {
 		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
 			for _, r := range e.Status.Routes {
 				path := map[views.PathType]string{"Exact": r.Path, "Prefix": r.Path + "z", "StringPrefix": r.Path + "z", "DefaultBackend": "/z", "RegularExpression": "/a/c"}[r.PathType]
-				if outer, own, isSnippet := strings.Cut(r.Path, "(?-i)"); isSnippet {
-					path = strings.TrimSuffix(own+"z", "$z")
-					if !regexp.MustCompile("^" + strings.ReplaceAll(outer, "(?=", "(")).MatchString(path) {
+				if outer, own, isSnippet := strings.Cut(r.Path, " (snippet"); isSnippet {
+					own = strings.Trim(own, " )")
+					if exact, isExact := strings.CutPrefix(own, "= "); isExact {
+						path = exact
+					} else if own == "" {
+						path = outer + "z"
+					} else {
+						path = own + "z"
+					}
+					if !regexp.MustCompile("^" + outer).MatchString(path) {
 						continue // the directive is outside the path of its Ingress
 					}
 				}

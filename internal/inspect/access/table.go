@@ -27,6 +27,8 @@ type Table struct {
 	byService map[serviceBelow][]*rows.Site
 	// protectors is the index of protectionBehind, which builds it on first use.
 	protectors map[objectRevision]*Access
+	// directives has the results of Directives.
+	directives map[*rows.Site]*rows.Directives
 }
 
 type hostRoute struct {
@@ -126,6 +128,22 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 // PassesThrough reports whether the TLS connections for the host of an Ingress go to pods without decryption.
 func (t *Table) PassesThrough(site model.SiteName) bool {
 	return !site.IsTable() && cmp.Or(t.sites[site.Host], noSite).Passthrough != ""
+}
+
+// Directives returns the index of the snippets' rows in a site. It is empty for a Gateway's table.
+func (t *Table) Directives(site model.SiteName) *rows.Directives {
+	s := t.sites[site.Host]
+	if s == nil || site.IsTable() || len(s.Scan) == 0 {
+		s = noSite
+	}
+
+	if t.directives == nil {
+		t.directives = map[*rows.Site]*rows.Directives{}
+	}
+	if t.directives[s] == nil {
+		t.directives[s] = s.Directives()
+	}
+	return t.directives[s]
 }
 
 // sortedByHost sorts the keys of sites, so that the digests of tables do not decide their order.

@@ -28,8 +28,8 @@ const maxSnippetPatternBytes = 2000
 // skips the source list of another Ingress, and longer paths then get 403. On a shared host, no rewrite or location applies
 // in that directory.
 //
-// A ServedRoute lists each route of a snippet as a regular expression, with the action Close for a refusal and Respond for
-// a text. A leading (?=...) is the enclosing path.
+// A ServedRoute lists each route of a snippet with the path type Snippet, and with the action Close for a refusal and
+// Respond for a text.
 func (p *protector) orderSnippets(s *site) {
 	all := slices.Concat(s.Snippets, s.serverSnippets.pendingRefusals)
 	if len(all) == 0 {

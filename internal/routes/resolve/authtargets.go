@@ -57,6 +57,10 @@ func MissingAuthURLs(in Input, m *admit.Member) (entries []string) {
 
 	for _, rule := range m.Rules {
 		if _, err := f.byRoute(rule.Site); err != nil && !m.Auth.SetsHost {
+			if r.tlsPorts == nil {
+				r.tlsPorts = r.passthroughPorts()
+			}
+
 			entries = append(entries, f.entriesForRoute(rule.Site)...)
 		}
 	}
@@ -79,7 +83,8 @@ func (f *targetFinder) entriesForRoute(site model.SiteName) []string {
 			continue
 		}
 		if port := findPort(f.Services.Get(matched.Target()), matched.To.Port); port != nil {
-			return []string{f.url.EntryFor(matched.Target(), port.Port, matched.Traffic.Protocol == "HTTPS")}
+			usesTLS := matched.Traffic.Protocol == "HTTPS" || f.needsTLSForPassthrough(matched.Draft)
+			return []string{f.url.EntryFor(matched.Target(), port.Port, usesTLS)}
 		}
 	}
 	return nil

@@ -15,6 +15,8 @@ type ScanRow struct {
 	// Key is the pattern without the host, and Value is the route.
 	// Value is empty if a match keeps the route that the maps of exact paths and prefixes have chosen.
 	Key, Value string
+	// pattern is Key without the flag that the other paths of the host can add.
+	pattern string
 	// When has the conditions that a table's row tests too.
 	When Conditions
 	// rowKey is the model.Path.RowKey that a table's row selects.
@@ -106,6 +108,7 @@ func readScanRow(key, pattern, value string) ScanRow {
 	if strings.HasPrefix(key, ignoreCase) {
 		r.Key = ignoreCase + pattern
 	}
+	r.pattern = r.Key[len(r.Key)-len(pattern):]
 	if value != keepRoute {
 		r.Value, r.repeatsLiteralRoute = strings.CutPrefix(value, copiedRoute)
 	}

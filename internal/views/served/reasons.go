@@ -25,6 +25,8 @@ const (
 	ReasonNoCertificate = "NoCertificate"
 	// ReasonCertificateUnread means that the expiry of a certificate is unknown, because its Secret was not read.
 	ReasonCertificateUnread = "CertificateUnread"
+	// ReasonRefusedBySnippet means that a snippet responds to all requests of a path with an error, as for maintenance.
+	ReasonRefusedBySnippet = "RefusedBySnippet"
 	// ReasonAccessChanging means that a change of access is not yet verified for all proxies.
 	ReasonAccessChanging = "AccessChanging"
 	// ReasonAccessNotComputed means that the routes of the namespace take too long to evaluate.

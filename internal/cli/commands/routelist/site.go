@@ -90,7 +90,7 @@ func describePath(r views.RoutePath) string {
 	host := cmp.Or(r.Host, model.AnyHost)
 	text := host + r.Path
 	if isSearch := r.Scheme == "" && strings.HasPrefix(r.Path, ".*?"); isSearch {
-		r.Path = "(?i)" + r.Path // the view omits this flag from the pattern of a snippet's "location ~*"
+		r.Path = "(?i)" + r.Path // an older API server omits this flag from the pattern of a snippet's "location ~*"
 	}
 	if r.PathType == views.PathRegularExpression {
 		text = rows.DescribePattern(host, r.Path)

@@ -251,6 +251,8 @@ const (
 	PathStringPrefix PathType = "StringPrefix"
 	// PathRegularExpression matches a regular expression.
 	PathRegularExpression PathType = "RegularExpression"
+	// PathSnippet matches the requests of a snippet's directive. The path describes them, as in /app (snippet limit_except GET HEAD).
+	PathSnippet PathType = "Snippet"
 	// PathDefaultBackend matches the requests that no other path matches.
 	PathDefaultBackend PathType = "DefaultBackend"
 )
