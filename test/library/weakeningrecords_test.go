@@ -39,7 +39,7 @@ func linesOf(d access.Difference) (lines []string) {
 
 func TestWeakenings_EachSiteHasOneRecordThatSaysWhatChanged(t *testing.T) {
 	const was, is = fromOffice + ";" + byLogin, fromOffice + ";auth-url: 'http://next/'"
-	const changed = " AuthenticationChanged: Authenticated (AllowList, ExternalAuth) -> Authenticated (AllowList, ExternalAuth), with another auth-url"
+	const changed = " AuthenticationChanged: Authenticated (AllowList, ExternalAuth) -> Authenticated (AllowList, ExternalAuth), with another auth-url or other headers for it"
 	base := namedServiceYAML("web") + namedServiceYAML("login")
 	renderSteps := stepRenderer(t, "")
 	for name, second := range map[string][2]string{

@@ -44,7 +44,7 @@ var ingressChangesByReason = map[string]string{
 }
 
 // AfterText returns the new access. If that alone would not show the difference, it adds what has changed, as in
-// "Authenticated (ExternalAuth), with another auth-url". It names settings, but never their values.
+// "Authenticated (BasicAuth), with another auth-secret". It names settings, but never their values.
 func (w Weakening) AfterText() string {
 	parts := []string{w.After.String()}
 	if w.Before.String() == w.After.String() {
@@ -68,7 +68,12 @@ func (a *Access) describeCredentialsOf(next *Access) string {
 	var changes []string
 	for _, method := range a.loginMethods {
 		if annotation, _, _ := strings.Cut(method, methodSeparator); !slices.Contains(next.loginMethods, method) {
-			changes = append(changes, "another "+annotation)
+			change := "another " + annotation
+			if annotation == "auth-url" {
+				change += " or other headers for it" // one digest covers both
+			}
+
+			changes = append(changes, change)
 		}
 	}
 

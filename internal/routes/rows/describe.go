@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -175,6 +176,7 @@ func (m Maps) Describe() Description {
 	}
 
 	d.addTableScans(m)
+	d.attributeChallengePrefixes()
 
 	for _, id := range slices.Sorted(maps.Keys(d.byID)) {
 		isTrustedProxies := id == "" // their keys have no ID
@@ -185,6 +187,27 @@ func (m Maps) Describe() Description {
 		}
 	}
 	return d.Description
+}
+
+// attributeChallengePrefixes names an object for the row that closes urlpath.ACME on a shared host, because a snippet does
+// not apply there. That is the object whose prefix would get its requests. The row would otherwise be a setting of the fleet.
+func (d *describer) attributeChallengePrefixes() {
+	byHost := map[string]*DescribedRoute{}
+	for _, r := range d.Routes {
+		if r.Start == urlpath.ACME && r.IsClosed() && r.Row.Namespace == "" {
+			byHost[r.Host] = r
+		}
+	}
+
+	longest := map[string]int{}
+	for _, r := range d.Routes {
+		closed := byHost[r.Host]
+		isPrefix := (r.Kind == model.Segments || r.Kind == model.Fallback) && strings.HasPrefix(urlpath.ACME, r.Start)
+		if closed != nil && isPrefix && r.Row.RowName != "" && len(r.Start) >= longest[r.Host] {
+			longest[r.Host] = len(r.Start)
+			closed.Object = r.Row.Object()
+		}
+	}
 }
 
 // addTables lists each match and backend of the Gateways' routes once.
@@ -380,7 +403,8 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 
 	for flag := range strings.SplitSeq(route.flags, ",") {
 		_, hasValue := r.Settings[userName(flag)]
-		if !hasValue && !slices.Contains(impliedFlags, flag) && !strings.HasPrefix(flag, "_") {
+		isStatus := r.IsClosed() && flag == route.Status()
+		if !hasValue && !isStatus && !slices.Contains(impliedFlags, flag) && !strings.HasPrefix(flag, "_") {
 			r.Settings.Add(userName(flag), cmp.Or(flagValues[flag], "on"), flag)
 		}
 	}
@@ -398,10 +422,8 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	addServerTLS(r, route.Backend)
 
 	switch {
-	case r.IsClosed() && route.hasFlag("500"):
-		r.Target = "closed with 500"
-	case r.IsClosed() && route.hasFlag("503"):
-		r.Target = "closed with 503"
+	case r.IsClosed() && route.Status() != "403":
+		r.Target = "closed with " + route.Status()
 	case r.IsClosed():
 		r.Target = "closed"
 	case RespondsItself(route.Backend):
@@ -545,8 +567,14 @@ func (r *DescribedRoute) addPolicy(p *policy.Policy) {
 		}
 	}
 	if p.External != nil {
-		exact, _ := json.Marshal(p.External) // it was decoded from JSON
+		server := *p.External
+		server.RequestHeaders = nil
+		exact, _ := json.Marshal(server) // it was decoded from JSON
 		r.Settings.Add("auth-url", Hidden, string(exact))
+		if headers := p.External.RequestHeaders; len(headers) > 0 {
+			r.Settings.Add("headers for auth-url", Hidden, fmt.Sprintf("%q", headers))
+		}
+
 		for _, target := range p.External.Targets {
 			r.Backends = append(r.Backends, target.Backend)
 		}

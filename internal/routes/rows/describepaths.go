@@ -41,7 +41,7 @@ func DescribePattern(host, pattern string) string {
 		}
 	}
 
-	path := readablePattern(enclosing)
+	path := readablePattern(strings.ReplaceAll(enclosing, "(?:", "(")) // urlpath.Expression.Within has changed its groups
 	if p := readPattern(enclosing, false); slices.Contains([]string{"", ")", `\z`, `(?:/|\z)`}, p.rest) {
 		path = cmp.Or(p.Start, "/")
 	}

@@ -12,8 +12,8 @@ import (
 type Directives struct {
 	// patterns has the complete pattern of each directive, by the Value of its Row.
 	patterns map[string]string
-	// refusals has, for a path, the earlier directive that refuses all its requests. forAll is the first that tests no path.
-	refusals map[scannedPath]*ScanRow
+	// responders has, for a path, the earlier directive that responds to all its requests. forAll is the first that tests no path.
+	responders map[scannedPath]*ScanRow
 	forAll   *ScanRow
 }
 
@@ -22,7 +22,7 @@ type scannedPath struct{ pattern, route, literal string }
 
 // Directives reads the site's scan once.
 func (s *Site) Directives() *Directives {
-	d := &Directives{patterns: map[string]string{}, refusals: map[scannedPath]*ScanRow{}}
+	d := &Directives{patterns: map[string]string{}, responders: map[scannedPath]*ScanRow{}}
 	byPattern := map[string]*ScanRow{}
 	for i := range s.Scan {
 		row := &s.Scan[i]
@@ -31,10 +31,10 @@ func (s *Site) Directives() *Directives {
 			path = scannedPath{route: row.Value, literal: strings.TrimSuffix(row.Start, "/")}
 		}
 
-		if _, isKnown := d.refusals[path]; !isKnown {
-			d.refusals[path] = d.forAll
+		if _, isKnown := d.responders[path]; !isKnown {
+			d.responders[path] = d.forAll
 			if d.forAll == nil && len(byPattern) > 0 {
-				d.refusals[path] = byPattern[anyRequest.Within(&urlpath.Expression{Pattern: row.pattern}).Pattern]
+				d.responders[path] = byPattern[anyRequest.Within(&urlpath.Expression{Pattern: row.pattern}).Pattern]
 			}
 		}
 
@@ -43,7 +43,7 @@ func (s *Site) Directives() *Directives {
 		}
 
 		d.patterns[path.pattern] = row.pattern
-		if ReadRoute(row.Value).Backend == ClosedBackend {
+		if route := ReadRoute(row.Value); route.Backend == ClosedBackend || route.ReturnsText() {
 			byPattern[row.pattern] = row
 			if d.forAll == nil && row.matchesEveryRequest() {
 				d.forAll = row
@@ -73,22 +73,22 @@ func (d *Directives) Name(row Row) string {
 	return ""
 }
 
-// RefusalOf returns the directive that refuses every request of a row, as "return 503" does, or nil. isSamePath is true if
+// ResponderOf returns the directive that refuses every request of a row or sends a text, or nil. isSamePath is true if
 // the directive gets no other requests.
-func (d *Directives) RefusalOf(row Row) (refusal *ScanRow, isSamePath bool) {
+func (d *Directives) ResponderOf(row Row) (directive *ScanRow, isSamePath bool) {
 	switch {
 	case urlpath.InACME(row.Value), ReadRoute(row.Route).PassesThrough():
 		return nil, false // challenges and TLS connections skip the snippets
 	case row.Kind == model.Fallback:
-		refusal = d.forAll
+		directive = d.forAll
 	case row.Kind == model.Expression:
-		refusal = d.refusals[scannedPath{pattern: row.Value}]
+		directive = d.responders[scannedPath{pattern: row.Value}]
 	default:
-		refusal = d.refusals[scannedPath{route: row.Route, literal: strings.TrimSuffix(urlpath.Decode(row.Value), "/")}]
+		directive = d.responders[scannedPath{route: row.Route, literal: strings.TrimSuffix(urlpath.Decode(row.Value), "/")}]
 	}
 
 	isRoot := row.Value == "/" && row.Kind != model.Exact
-	return refusal, refusal != nil && (!refusal.matchesEveryRequest() || isRoot)
+	return directive, directive != nil && (!directive.matchesEveryRequest() || isRoot)
 }
 
 // Status returns the status with which a closed route responds.

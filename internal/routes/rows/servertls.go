@@ -16,6 +16,9 @@ const (
 // noServerName is a variable that no rule sets. Without the keyword sni, HAProxy would send the request's host.
 const noServerName = "var(txn.holdfast_no_sni)"
 
+// noServerNameDigest follows serverNameSuffix for a backend that sends no server name.
+var noServerNameDigest = model.Digest("sni " + noServerName)
+
 // ServerTLS has the settings of a backend's connections, if those use TLS. With the zero value, the servers verify
 // nothing, present nothing and send the request's host.
 type ServerTLS struct {
@@ -86,7 +89,10 @@ func addServerTLS(r *DescribedRoute, backend string) {
 	}
 
 	for name, suffix := range map[string]string{verification: verifiedSuffix, "proxy-ssl-secret": clientSuffix, "proxy-ssl-server-name": serverNameSuffix} {
-		if digest := digestAfter(suffix, backend); digest != "" {
+		switch digest := digestAfter(suffix, backend); {
+		case suffix == serverNameSuffix && digest == noServerNameDigest:
+			r.Settings.Add(name, "off", digest)
+		case digest != "":
 			r.Settings.Add(name, "set", digest)
 		}
 	}

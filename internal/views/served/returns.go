@@ -12,15 +12,15 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// applyRefusals gives a path the route of the snippet that refuses all its requests, and omits that snippet's own row if it
-// says nothing more. It reports the refusal. A server error, as for maintenance, also changes the state, because the site is
+// applyReturns gives a path the route of the snippet that responds to all its requests, and omits that snippet's own row if
+// it says nothing more. It reports a refusal. A server error, as for maintenance, also changes the state, because the site is
 // down. Any other status is a protection that works as declared, like "deny all".
-func (l *loader) applyRefusals(entry *loadedEntry, paths []rows.Row) []rows.Row {
+func (l *loader) applyReturns(entry *loadedEntry, paths []rows.Row) []rows.Row {
 	repeated := sets.New[model.Key]()
 	var reported rows.Route
 	isDown := false
 	for i, row := range paths {
-		directive, isSamePath := l.table.Directives(row.Site).RefusalOf(row)
+		directive, isSamePath := l.table.Directives(row.Site).ResponderOf(row)
 		if directive == nil || isClosed(row) {
 			continue
 		}
@@ -30,11 +30,13 @@ func (l *loader) applyRefusals(entry *loadedEntry, paths []rows.Row) []rows.Row 
 			repeated.Insert(model.Key{Site: row.Site, Kind: model.Expression, Value: rows.ReadKey(directive.Key)})
 		}
 
-		if !isDown {
+		if isClosed(paths[i]) && !isDown {
 			reported = rows.ReadRoute(directive.Value)
 			isDown = strings.HasPrefix(reported.Status(), "5")
 		}
 	}
+
+	paths = slices.DeleteFunc(paths, func(row rows.Row) bool { return repeated.Has(row.Key) })
 	if reported.Backend == "" {
 		return paths
 	}
@@ -53,7 +55,7 @@ func (l *loader) applyRefusals(entry *loadedEntry, paths []rows.Row) []rows.Row 
 	} else {
 		appendProblem(status, problem)
 	}
-	return slices.DeleteFunc(paths, func(row rows.Row) bool { return repeated.Has(row.Key) })
+	return paths
 }
 
 func isClosed(row rows.Row) bool { return rows.ReadRoute(row.Route).Backend == rows.ClosedBackend }
