@@ -7,7 +7,7 @@ import (
 )
 
 // settingsFromConfigMaps are the settings of a route that have the headers of a ConfigMap.
-var settingsFromConfigMaps = sets.New("headers", "auth-url")
+var settingsFromConfigMaps = sets.New("headers", "auth-url", "headers for auth-url")
 
 // uneditedHeaderUsers returns the objects whose settingsFromConfigMaps differ from those in a real output because of a
 // stand-in. It omits the edited objects, whose settings may really have changed.
