@@ -14,7 +14,7 @@ type Directives struct {
 	patterns map[string]string
 	// responders has, for a path, the earlier directive that responds to all its requests. forAll is the first that tests no path.
 	responders map[scannedPath]*ScanRow
-	forAll   *ScanRow
+	forAll     *ScanRow
 }
 
 // scannedPath identifies an expression by its pattern, and a literal path by its route and its text without a final slash.
