@@ -3,11 +3,11 @@ package rows
 import "testing"
 
 func TestDescribe_OmitsDefaultStatusOfClosedRoute(t *testing.T) {
-	for status, want := range map[string]bool{"403": false, "404": true} {
+	for status, want := range map[string]string{"403": "closed", "404": "closed with 404"} {
 		route := &DescribedRoute{Settings: Values{}}
 		new(describer).addRoute(route, ClosedBackend+"|a|b|||,"+status+",")
-		if _, got := route.Settings[status]; got != want {
-			t.Errorf("status %s: listed = %t, want %t", status, got, want)
+		if route.Target != want || len(route.Settings) > 0 {
+			t.Errorf("status %s: got %q with the settings %v, want only %q", status, route.Target, route.Settings, want)
 		}
 	}
 }
