@@ -249,8 +249,23 @@ func TestErrorPages_CoverAllRulesOfTheLibrary(t *testing.T) {
 	out := mustRenderOnce(t, template, ingressSnapshot(t, template))
 	rendertest.CheckWithHAProxy(t, out)
 	for _, rule := range regexp.MustCompile(`return status [45].*text/plain.*`).FindAllString(string(out.Configuration), -1) {
-		if !strings.Contains(rule, "health_check") {
+		sendsTextOfSnippet := strings.Contains(rule, "if { var(txn.text) -m found }")
+		if !strings.Contains(rule, "health_check") && !sendsTextOfSnippet {
 			t.Errorf("this rule must use the snippet errorBody: %s", rule)
+		}
+	}
+}
+
+func TestErrorPages_YieldToTheTextOfASnippet(t *testing.T) {
+	effort.SkipIfShort(t)
+	var s regexSite
+	s.add("shop/text text/", inLocation(maintenance))
+	s.add("shop/bare bare/", inLocation("return 503;"))
+	address := serveOnTCP(t, servingYAML(80, "")+s.objects, withErrorPages(t, "", "accessLog.enabled: false"))
+
+	for host, want := range map[string]string{"text": "Back at 18:00", "bare": errorPage(http.StatusServiceUnavailable)} {
+		if status, body := (rawRequest{host: host, target: "/"}).send(t, address); status != http.StatusServiceUnavailable || body != want {
+			t.Errorf("%s: got %d %.40q, want 503 %.40q", host, status, body, want)
 		}
 	}
 }
