@@ -60,11 +60,12 @@ func teamHistoryCommand(all []*views.ServedRoute, selector site.Selector) *sourc
 // Explain lists for each view what happens to the requests for a host, and the problems.
 func Explain(out io.Writer, found []*views.ServedRoute, host string) {
 	for _, v := range found {
+		object := model.ParseRowName(v.Namespace, v.Name)
 		var lines []string
 		for _, f := range v.Status.Fleets {
 			for _, r := range f.Routes {
 				if model.Covers(cmp.Or(r.Host, model.AnyHost), host) {
-					lines = append(lines, describePath(r))
+					lines = append(lines, describePath(r, object.Kind == model.KindIngress))
 				}
 			}
 			if f.OmittedRoutes > 0 {
@@ -73,7 +74,7 @@ func Explain(out io.Writer, found []*views.ServedRoute, host string) {
 		}
 
 		lines = append(lines, describeProblems(&v.Status)...)
-		compare.WriteSection(out, model.ParseRowName(v.Namespace, v.Name).String(), lines, 0)
+		compare.WriteSection(out, object.String(), lines, 0)
 	}
 }
 
@@ -86,10 +87,10 @@ var actionTexts = map[views.RouteAction]string{
 }
 
 // describePath returns a text such as "shop.example/ -> Service web:80 (AllowList)".
-func describePath(r views.RoutePath) string {
+func describePath(r views.RoutePath, isOfIngress bool) string {
 	host := cmp.Or(r.Host, model.AnyHost)
 	text := host + r.Path
-	if isSearch := r.Scheme == "" && strings.HasPrefix(r.Path, ".*?"); isSearch {
+	if isSearch := isOfIngress && strings.HasPrefix(r.Path, ".*?"); isSearch {
 		r.Path = "(?i)" + r.Path // an older API server omits this flag from the pattern of a snippet's "location ~*"
 	}
 	if r.PathType == views.PathRegularExpression {
@@ -110,7 +111,7 @@ func describePath(r views.RoutePath) string {
 	default:
 		text += " -> " + cmp.Or(actionTexts[r.Action], string(r.Action))
 	}
-	if isOfIngress := r.Scheme == ""; r.BackendVerified && isOfIngress {
+	if r.BackendVerified && isOfIngress {
 		text += ", TLS by proxy-ssl-verify"
 	} else if r.BackendVerified {
 		text += ", TLS by BackendTLSPolicy"
