@@ -11,8 +11,8 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -84,7 +84,7 @@ func TestService_SettingsAreCheckedOnAPlaceholder(t *testing.T) {
 		return mustRender(t, mustCompile(t, templateOf(text)), nil, Options{}).Output
 	}
 	inherits := func(a, b *checkpoint.Output) bool {
-		return plan.InheritsValidation(a.Plan, a.Configuration, b.Plan, b.Configuration)
+		return inherit.Validation(a.Plan, a.Configuration, b.Plan, b.Configuration)
 	}
 	empty := render("defaults\n mode tcp\n" + backendCall("second", h2))
 	streamed := render("defaults\n mode tcp\n" + backendCall("second", shopService+h2))

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -140,24 +141,24 @@ func TestSamples_AgentProtocol(t *testing.T) {
 		"StageEndpoints":        api.StageEndpoints,
 		"EncodingDiff":          api.EncodingDiff,
 
-		"OpServerAddress": plan.OpServerAddress,
-		"OpServerWeight":  plan.OpServerWeight,
-		"OpServerState":   plan.OpServerState,
-		"OpServerAdd":     plan.OpServerAdd,
-		"OpServerDelete":  plan.OpServerDelete,
-		"OpBackendAdd":    plan.OpBackendAdd,
-		"OpBackendDelete": plan.OpBackendDelete,
-		"OpMapSet":        plan.OpMapSet,
-		"OpMapAdd":        plan.OpMapAdd,
-		"OpMapDelete":     plan.OpMapDelete,
-		"OpMapReplace":    plan.OpMapReplace,
-		"OpMapMerge":      plan.OpMapMerge,
-		"OpCertReplace":   plan.OpCertReplace,
-		"OpCertAdd":       plan.OpCertAdd,
-		"OpCertDelete":    plan.OpCertDelete,
-		"OpCRTListUpdate": plan.OpCRTListUpdate,
-		"OpCAAdd":         plan.OpCAAdd,
-		"OpCADelete":      plan.OpCADelete,
+		"OpServerAddress": runtimeops.OpServerAddress,
+		"OpServerWeight":  runtimeops.OpServerWeight,
+		"OpServerState":   runtimeops.OpServerState,
+		"OpServerAdd":     runtimeops.OpServerAdd,
+		"OpServerDelete":  runtimeops.OpServerDelete,
+		"OpBackendAdd":    runtimeops.OpBackendAdd,
+		"OpBackendDelete": runtimeops.OpBackendDelete,
+		"OpMapSet":        runtimeops.OpMapSet,
+		"OpMapAdd":        runtimeops.OpMapAdd,
+		"OpMapDelete":     runtimeops.OpMapDelete,
+		"OpMapReplace":    runtimeops.OpMapReplace,
+		"OpMapMerge":      runtimeops.OpMapMerge,
+		"OpCertReplace":   runtimeops.OpCertReplace,
+		"OpCertAdd":       runtimeops.OpCertAdd,
+		"OpCertDelete":    runtimeops.OpCertDelete,
+		"OpCRTListUpdate": runtimeops.OpCRTListUpdate,
+		"OpCAAdd":         runtimeops.OpCAAdd,
+		"OpCADelete":      runtimeops.OpCADelete,
 		"FileConfig":      plan.FileConfig,
 		"FileMap":         plan.FileMap,
 		"FileCert":        plan.FileCert,

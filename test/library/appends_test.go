@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -74,9 +74,9 @@ func TestIngressLibrary_AppendedRootNeverServesAdmin(t *testing.T) {
 			p.objects += tc.added
 			after := p.render()
 
-			ops, _ := plan.DiffOperations(before.Plan, after.Plan)
-			replaces := slices.ContainsFunc(ops, func(op plan.Operation) bool {
-				return op.Kind != plan.OpMapAdd && (op.Path == "maps/prefix.map" || op.Path == "maps/settings.map")
+			ops, _ := runtimeops.Diff(before.Plan, after.Plan)
+			replaces := slices.ContainsFunc(ops, func(op runtimeops.Operation) bool {
+				return op.Kind != runtimeops.OpMapAdd && (op.Path == "maps/prefix.map" || op.Path == "maps/settings.map")
 			})
 			if replaces != tc.replaces {
 				t.Errorf("replaces a large map: %t, want %t: %+v", replaces, tc.replaces, ops)
@@ -88,7 +88,7 @@ func TestIngressLibrary_AppendedRootNeverServesAdmin(t *testing.T) {
 			}
 			client := p.mapClient(after)
 			for _, op := range ops {
-				if _, err := client.Run(t.Context(), []plan.Operation{op}); err != nil {
+				if _, err := client.Run(t.Context(), []runtimeops.Operation{op}); err != nil {
 					t.Fatal(err)
 				}
 				if got := status("/admin"); got != http.StatusNotFound && got != tc.want {

@@ -21,9 +21,9 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -447,7 +447,7 @@ func TestBackendTLS_HostnameNamesNoFile(t *testing.T) {
 
 	before := renderEdited(t, withGatewayAPI(t), objects)
 	after := renderEdited(t, withGatewayAPI(t), objects+httpRouteYAML(2, "shop/other", "b.x.org", toWeb))
-	if !plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
+	if !inherit.Validation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
 		t.Error("a new host needs haproxy -c")
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -59,7 +61,7 @@ func TestIngressLibrary_AnnotationEditsNeedNoReload(t *testing.T) {
 	}
 	for from, before := range plans {
 		for to, after := range plans {
-			if _, ok := plan.DiffOperations(before, after); !ok {
+			if _, ok := runtimeops.Diff(before, after); !ok {
 				t.Errorf("the edit from %q to %q needs a reload", from, to)
 				break
 			}
@@ -89,7 +91,7 @@ func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
 		if len(changes.Changed) != 1 || len(changes.Added)+len(changes.Removed) != 0 || table.Counts().Routes != contents.Of(before.Output, nil).Counts().Routes {
 			t.Errorf("%s: changes = %+v, want one changed route", tc.key, changes)
 		}
-		if plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) == tc.checked {
+		if inherit.Validation(before.Plan, before.Configuration, after.Plan, after.Configuration) == tc.checked {
 			t.Errorf("%s: needs a check = %t, want %t", tc.key, !tc.checked, tc.checked)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
@@ -96,8 +96,8 @@ func (p *matchingPod) send(r *http.Request) string {
 }
 
 // stepThrough runs the map operations between two outputs, and calls check after each.
-func (p *matchingPod) stepThrough(from, to *checkpoint.Output, check func(plan.Operation)) {
-	ops, ok := plan.DiffOperations(from.Plan, to.Plan, "files/certificates.txt")
+func (p *matchingPod) stepThrough(from, to *checkpoint.Output, check func(runtimeops.Operation)) {
+	ops, ok := runtimeops.Diff(from.Plan, to.Plan, "files/certificates.txt")
 	if !ok {
 		p.t.Fatal("the edit needs a reload")
 	}
@@ -107,7 +107,7 @@ func (p *matchingPod) stepThrough(from, to *checkpoint.Output, check func(plan.O
 		if !strings.HasPrefix(op.Path, "maps/") {
 			continue
 		}
-		if _, err := client.Run(p.t.Context(), []plan.Operation{op}); err != nil {
+		if _, err := client.Run(p.t.Context(), []runtimeops.Operation{op}); err != nil {
 			p.t.Fatal(err)
 		}
 		check(op)
@@ -139,7 +139,7 @@ func TestGateway_AgreesWithReferenceDuringEdits(t *testing.T) {
 	for edit := range effort.Choose(40, 2) {
 		after := random.edit(before)
 		next := p.outputOf(after.yaml())
-		expectEither := func(op plan.Operation) {
+		expectEither := func(op runtimeops.Operation) {
 			expect(fmt.Sprintf("edit %d, after %s of %s", edit, op.Kind, op.Path), 20, before, after)
 		}
 		p.stepThrough(served, next, expectEither)

@@ -9,12 +9,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
@@ -159,7 +159,7 @@ func TestGateway_ReadersOfWeightsAndMatches(t *testing.T) {
 	before := renderStep(route)
 	after := renderStep(strings.Replace(route, "weight: 0", "weight: 1", 1) + httpRouteYAML(2, "shop/new", "b.x.org", toWeb))
 
-	if !plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
+	if !inherit.Validation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
 		t.Errorf("new weights and a new route need validation:\n%s", cmp.Diff(before.Plan.Files, after.Plan.Files))
 	}
 	if diff := cmp.Diff(map[string][]string{"shop": {"httproute:new"}}, describe.AccessChanged(access.Compare(before.Plan.Maps, after.Plan.Maps, nil))); diff != "" {

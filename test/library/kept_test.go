@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
@@ -107,7 +107,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 					}
 				}
 				if i > 0 && len(tc.want) > 0 && before.ID() != out.ID() {
-					if _, ok := plan.DiffOperations(before.Plan, out.Plan, "files/certificates.txt"); !ok {
+					if _, ok := runtimeops.Diff(before.Plan, out.Plan, "files/certificates.txt"); !ok {
 						t.Errorf("step %d needs a reload", i)
 					}
 				}

@@ -8,9 +8,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
@@ -88,7 +88,7 @@ func TestIngressLibrary_RouteToExistingBackendInheritsValidation(t *testing.T) {
 	objects := ingressYAML(1, "a", "one", "x.example", rootToWeb+"}")
 	before := renderObjects(t, objects)
 	after := renderObjects(t, objects+ingressYAML(2, "a", "two", "y.example", rootToWeb+"}"))
-	if before.Plan.ID == after.Plan.ID || !plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
+	if before.Plan.ID == after.Plan.ID || !inherit.Validation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
 		t.Error("plan.Inherits() = false after adding a host for an existing backend, or the plan is unchanged")
 	}
 }

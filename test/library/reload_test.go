@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -22,24 +22,24 @@ func TestIngressLibrary_TLSHostsChangeWithoutReload(t *testing.T) {
 	one := renderObjects(t, shop, secret)
 	two := renderObjects(t, both, secret, rendertest.TLSSecret("shop", "new", certificate, key))
 	renewed := renderObjects(t, both, secret, rendertest.TLSSecret("shop", "new", otherCertificate, otherKey))
-	update := plan.Operation{Kind: plan.OpCRTListUpdate, Path: list}
+	update := runtimeops.Operation{Kind: runtimeops.OpCRTListUpdate, Path: list}
 	tests := []struct {
 		name     string
 		from, to *render.RenderedOutput
-		want     []plan.Operation // without those for maps
+		want     []runtimeops.Operation // without those for maps
 	}{
-		{"new host", one, two, []plan.Operation{{Kind: plan.OpCertAdd, Path: added}, update}},
-		{"renewal", two, renewed, []plan.Operation{{Kind: plan.OpCertReplace, Path: added}}},
-		{"removed host", renewed, one, []plan.Operation{update, {Kind: plan.OpCertDelete, Path: added}}},
+		{"new host", one, two, []runtimeops.Operation{{Kind: runtimeops.OpCertAdd, Path: added}, update}},
+		{"renewal", two, renewed, []runtimeops.Operation{{Kind: runtimeops.OpCertReplace, Path: added}}},
+		{"removed host", renewed, one, []runtimeops.Operation{update, {Kind: runtimeops.OpCertDelete, Path: added}}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			lists := plan.FindCRTLists(tc.to.Configuration)
+			lists := runtimeops.FindCRTLists(tc.to.Configuration)
 			if !lists[list].StrictSNI {
 				t.Errorf("crt-lists = %+v, want %s with strict SNI", lists, list)
 			}
-			ops, _ := plan.DiffOperations(tc.from.Plan, tc.to.Plan, slices.Collect(maps.Keys(lists))...)
-			ops = slices.DeleteFunc(ops, func(op plan.Operation) bool { _, isMap := tc.to.Plan.Maps[op.Path]; return isMap })
+			ops, _ := runtimeops.Diff(tc.from.Plan, tc.to.Plan, slices.Collect(maps.Keys(lists))...)
+			ops = slices.DeleteFunc(ops, func(op runtimeops.Operation) bool { _, isMap := tc.to.Plan.Maps[op.Path]; return isMap })
 			if diff := cmp.Diff(tc.want, ops); diff != "" {
 				t.Errorf("operations (-want +got):\n%s", diff)
 			}

@@ -20,9 +20,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
@@ -164,8 +164,8 @@ func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T)
 		before := render("192.0.2.1")
 		after := render("192.0.2.2")
 		// Each backend gains one server and loses one.
-		if ops, ok := plan.DiffOperations(before.Plan, after.Plan); !ok || len(ops) != 2*len(after.Plan.Backends) {
-			t.Errorf("%s: DiffOperations() = %+v, %t, want 2 operations for each backend", protocol, ops, ok)
+		if ops, ok := runtimeops.Diff(before.Plan, after.Plan); !ok || len(ops) != 2*len(after.Plan.Backends) {
+			t.Errorf("%s: Diff() = %+v, %t, want 2 operations for each backend", protocol, ops, ok)
 		}
 	}
 }

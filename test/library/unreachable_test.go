@@ -19,8 +19,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -276,7 +276,7 @@ func TestView_ReportsAuthServerOnlyForItsOwnIngress(t *testing.T) {
 		for _, artifact := range out.Artifacts {
 			for line := range strings.Lines(string(artifact.Content)) {
 				_, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-				if route := rows.ReadRoute(value); plan.IsRouteMap(artifact.RuntimePath) && route.RowName == ingress {
+				if route := rows.ReadRoute(value); runtimeops.IsRouteMap(artifact.RuntimePath) && route.RowName == ingress {
 					return unreachable.List{Backends: []unreachable.Backend{{Name: route.AuthServer(), Proxies: 2}}}
 				}
 			}

@@ -17,11 +17,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -290,9 +291,9 @@ func TestView_OutcomesNeedNoReloadCheckOrRecord(t *testing.T) {
 	objects := servingYAML(80, "") + accessYAML("a", "a.example", "/", unprotected+";no-such-thing: one")
 	before := renderObjects(t, objects)
 	after := renderObjects(t, strings.Replace(objects, ": one", ": two", 1))
-	ops, ok := plan.DiffOperations(before.Plan, after.Plan)
-	got := []bool{before.Checksum() != after.Checksum(), ok, len(ops) == 0, plan.DifferOnlyInServers(before.Plan, after.Plan),
-		plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration)}
+	ops, ok := runtimeops.Diff(before.Plan, after.Plan)
+	got := []bool{before.Checksum() != after.Checksum(), ok, len(ops) == 0, runtimeops.DifferOnlyInServers(before.Plan, after.Plan),
+		inherit.Validation(before.Plan, before.Configuration, after.Plan, after.Configuration)}
 	if slices.Contains(got, false) {
 		t.Errorf("got %v, want all true", got)
 	}

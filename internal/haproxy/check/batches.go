@@ -7,8 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // defaultBatchSize is the number of crt-list lines that one run of checkInBatches loads. HAProxy needs about 30 KiB for each.
@@ -30,7 +30,7 @@ func (c *Checker) checkInBatches(ctx context.Context, version string, lists *crt
 
 	// This holds for any configuration that is regular enough for its routes to be omitted.
 	configuration := lists.output.Configuration
-	if !plan.InheritsValidation(&lists.remainingPlan, configuration, &lists.remainingPlan, configuration) {
+	if !inherit.Validation(&lists.remainingPlan, configuration, &lists.remainingPlan, configuration) {
 		return Validation{}, false
 	}
 

@@ -14,8 +14,8 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/lru"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // checkTimeout limits one check. Slow DNS resolution is the usual cause of a long check, and -dr
@@ -241,7 +241,7 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 
 	// 1. If the rest of the output needs no new validation, check the new crt-list lines without the routes (backends
 	// and map rows). Omitting the routes can itself cause a warning, so any new warning leads to step 2.
-	if plan.InheritsValidation(&base.remainingPlan, base.output.Configuration, &lists.remainingPlan, lists.output.Configuration) {
+	if inherit.Validation(&base.remainingPlan, base.output.Configuration, &lists.remainingPlan, lists.output.Configuration) {
 		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
 		if err != nil || verdict.isValidAsBefore(base.verdict) {
 			verdict.Warnings = base.verdict.Warnings

@@ -277,7 +277,7 @@ func NamedChoices(file string, row plan.MapEntry) iter.Seq2[string, Choice] {
 
 func nameOfTableRow(key string) string {
 	name := withoutDigest(key)
-	table, rowKey := splitKey(name)
+	table, rowKey := SplitKey(name)
 	tableKey, digest := model.SplitRowKey(rowKey)
 	if digest != "" {
 		name = table + tableKey

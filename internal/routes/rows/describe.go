@@ -192,7 +192,7 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 	type nameAndRoute struct{ name, route string }
 	listed := map[nameAndRoute]bool{}
 	for _, row := range entries {
-		_, path := splitKey(row.Key)
+		_, path := SplitKey(row.Key)
 		path, _ = model.SplitRowKey(path)
 		position := 0
 		for name, c := range NamedChoices(TablesMap, row) {
@@ -232,13 +232,13 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 func (d *describer) addTableScans(m Maps) {
 	matches := map[string][]string{} // by the name of a table, with its digest
 	for _, row := range m.tableScans() {
-		if table, path := splitKey(row.Value); path != "" {
+		if table, path := SplitKey(row.Value); path != "" {
 			matches[table] = append(matches[table], withoutDigest(row.Value))
 		}
 	}
 
 	for _, row := range m[TablesMap].Entries {
-		if table, _ := splitKey(row.Key); matches[table] != nil {
+		if table, _ := SplitKey(row.Key); matches[table] != nil {
 			matches[table] = append(matches[table], withoutDigest(row.Key)+"|")
 		}
 	}
@@ -312,7 +312,7 @@ func readNetwork(key string) (netip.Prefix, bool) {
 
 // locate returns a route that has only the fields that follow from a row's key. It also updates Scans.
 func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
-	host, path := splitKey(row.Key)
+	host, path := SplitKey(row.Key)
 	r := &DescribedRoute{Name: host + path, Host: host, Start: path, Kind: model.Segments, Settings: Values{}}
 	switch file {
 	case prefixMap:

@@ -67,7 +67,7 @@ func (m Maps) RoutesOf(wanted func(site string) bool) iter.Seq2[string, Route] {
 	return func(yield func(string, Route) bool) {
 		for _, file := range routeMaps {
 			for _, row := range m[file].Entries {
-				host, _ := splitKey(row.Key)
+				host, _ := SplitKey(row.Key)
 				if !wanted(host) {
 					continue
 				}
@@ -99,8 +99,8 @@ func (m Maps) ObjectsWithLongKeys() (objects []model.Object) {
 	return objects
 }
 
-// splitKey returns the site of a route's key, and its path or pattern.
-func splitKey(key string) (host, path string) {
+// SplitKey returns the site of a route's key, as in Maps.Sites, and its path or pattern.
+func SplitKey(key string) (host, path string) {
 	if expression, ok := strings.CutPrefix(ReadKey(key), "(?s)^"); ok {
 		host, path, _ = strings.Cut(expression, `\|`)
 		host, _, _ = strings.Cut(host, secondScanMark)

@@ -120,7 +120,7 @@ func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
 
 // HostOfName returns the host or wildcard in a name from NamedChoices.
 func HostOfName(name string) string {
-	site, _ := splitKey(name)
+	site, _ := SplitKey(name)
 	return model.ParseSiteName(site).Host
 }
 

@@ -3,6 +3,7 @@ package rows
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -26,6 +27,17 @@ func SitesFor(host string) []string {
 		}
 	}
 	return append(keys, model.AnyHost)
+}
+
+// Specificity is higher for the site that wins if two can get a request. It agrees with SitesFor.
+func Specificity(site string) int {
+	switch {
+	case !strings.HasPrefix(site, "*"):
+		return math.MaxInt
+	case site != model.AnyHost && !strings.HasPrefix(site, deepWildcard+"*"):
+		return math.MaxInt - 1
+	}
+	return len(site)
 }
 
 // Covering is model.Covering for the host of a row, which can be too long.
@@ -98,7 +110,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 	sites := map[string]*Site{}
 	isNamed := map[string]bool{}
 	for _, row := range m[hostsMap].Entries {
-		if host, _ := splitKey(row.Key); sites[host] == nil && wanted(host) {
+		if host, _ := SplitKey(row.Key); sites[host] == nil && wanted(host) {
 			sites[host] = readHost(host, row.Value)
 			sites[host].OnlyChallenges = isChallengeRow(row)
 			for _, table := range sites[host].TableNames() {
@@ -109,7 +121,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 
 	for _, file := range pathMaps {
 		for _, row := range m[file].Entries {
-			host, path := splitKey(row.Key)
+			host, path := SplitKey(row.Key)
 			if file == TablesMap && sites[host] == nil && (isNamed[host] || wanted(host)) {
 				sites[host] = readHost(withoutDigest(host), "")
 			}

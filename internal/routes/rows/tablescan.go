@@ -185,7 +185,7 @@ func (m Maps) tableScans() (entries []plan.MapEntry) {
 func readTableScans(entries []plan.MapEntry, sites map[string]*Site) {
 	for _, entry := range entries {
 		target, when, _ := strings.Cut(entry.Value, "|")
-		name, key := splitKey(target)
+		name, key := SplitKey(target)
 		table := sites[name]
 		_, pattern, _ := strings.Cut(entry.Key, patternStart)
 		pattern, _, isRow := strings.Cut(pattern, patternEnd)

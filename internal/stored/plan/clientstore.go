@@ -12,8 +12,8 @@ import (
 //	crt-store # client certificates of servers
 //	    load crt ssl/_client.shop_tls.pem
 //
-// That section only repeats which of the output's files are client certificates, and affects no listener. OpCertAdd and
-// OpCertDelete have the same effect as a change of it.
+// That section only repeats which of the output's files are client certificates, and affects no listener. Loading or
+// unloading one at runtime has the same effect as a change of it.
 const (
 	clientStoreHeader = "\ncrt-store # client certificates of servers\n"
 	clientStoreEntry  = "    load crt "

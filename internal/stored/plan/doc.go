@@ -3,8 +3,7 @@
 // maps and crt-lists, and all files.
 //
 // The package encodes plans as canonical JSON, byte for byte as HAPTIC does, computes their IDs,
-// and decodes plans written by other releases. It also compares two plans to find out whether a
-// change can skip a reload (DiffOperations) or validation by HAProxy (InheritsValidation).
+// and decodes plans written by other releases.
 //
 // A plan contains no configuration text and no key material, and no file content other than map
 // and crt-list entries. Its digests are xxHash64, so they detect accidental changes but not

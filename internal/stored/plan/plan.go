@@ -26,7 +26,7 @@ const (
 )
 
 // Values of Backend.Shape. A dynamic backend can be created and given servers through HAProxy's
-// runtime API. Creating a structural backend needs a reload, but see hasDynamicServers for its servers.
+// runtime API. Creating a structural backend needs a reload, but its servers may still be added at runtime.
 const (
 	ShapeDynamic    = "dynamic"
 	ShapeStructural = "structural"
@@ -57,6 +57,9 @@ type Plan struct {
 	// Routes is the number of routes in the omitted map entries. Only a plan with PackedSchemaVersion has it.
 	Routes *int `json:"holdfastRoutes,omitempty"`
 }
+
+// HasCurrentSchema reports whether p is not nil and has SchemaVersion.
+func (p *Plan) HasCurrentSchema() bool { return p != nil && p.SchemaVersion == SchemaVersion }
 
 // OmitsMapEntries reports whether p is the plan of a packed checkpoint, whose map entries are only in the map files.
 // Package pack restores them. HAPTIC may use the same version for another format, so the version alone is not enough.

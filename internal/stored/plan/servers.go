@@ -3,6 +3,7 @@ package plan
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -36,7 +37,7 @@ func (b *Backend) ComputeShape() (shape, reason string) {
 	switch {
 	case len(b.DefaultServer) > 0:
 		return ShapeStructural, "default-server is set"
-	case !isDynamicBalance(b.Balance):
+	case !IsDynamicBalance(b.Balance):
 		return ShapeStructural, "balance " + algorithm + " is not dynamic"
 	}
 
@@ -49,4 +50,12 @@ func (b *Backend) ComputeShape() (shape, reason string) {
 		}
 	}
 	return ShapeDynamic, ""
+}
+
+// IsDynamicBalance reports whether the balancing algorithm allows weight changes at runtime. An
+// empty value may inherit a static algorithm from a defaults section, in which case HAProxy
+// rejects the operation.
+func IsDynamicBalance(balance string) bool {
+	algorithm, _, _ := strings.Cut(balance, " ")
+	return slices.Contains([]string{"", "roundrobin", "leastconn", "random"}, algorithm) || strings.HasPrefix(algorithm, "random(")
 }

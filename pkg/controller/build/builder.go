@@ -10,6 +10,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/haproxy/inherit"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -39,7 +40,7 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 		if base == nil {
 			continue
 		}
-		if plan.InheritsValidation(base.Prepared.Plan, base.Prepared.Configuration, output.Prepared.Plan, output.Prepared.Configuration) {
+		if inherit.Validation(base.Prepared.Plan, base.Prepared.Configuration, output.Prepared.Plan, output.Prepared.Configuration) {
 			output.Check = base.Check
 			break
 		}

@@ -14,9 +14,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -68,7 +68,7 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 	if got := build(library, Attempt{Objects: weak, Served: &FleetContents{}}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Routes.Problems), "ee key too small") {
 		t.Errorf("new site with a weak key: %+v, want an output with a problem", got.Failure)
 	}
-	if got := build(library, Attempt{Objects: weak, Served: served}); got.Failure != nil || !plan.DifferOnlyInServers(got.Output.Prepared.Plan, first.Prepared.Plan) {
+	if got := build(library, Attempt{Objects: weak, Served: served}); got.Failure != nil || !runtimeops.DifferOnlyInServers(got.Output.Prepared.Plan, first.Prepared.Plan) {
 		t.Errorf("renewal with a weak key: %+v, want the served output with other outcomes", got.Failure)
 	}
 	stricter := strings.Replace(library, "# Required by normalize-uri.", "ssl-security-level 3", 1)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 func TestDriftCheck_RunsOncePerIntervalAndDelaysNoUpdate(t *testing.T) {
@@ -21,7 +21,7 @@ func TestDriftCheck_RunsOncePerIntervalAndDelaysNoUpdate(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			env := newEnvWithPods(t, "a")
 			a := env.agent("a")
-			a.supportOps(plan.OperationKinds()...)
+			a.supportOps(runtimeops.OperationKinds()...)
 			inTerm(t, env, func(t *testing.T, f *Fleet) {
 				for i := range uint64(210 * time.Second / tc.period) {
 					o := outputWithMap(t, i+1, "one", fmt.Sprintf("a %d\n", i))

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -50,7 +51,7 @@ func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
 }
 
 // receivedOps returns the operations of each in-place apply.
-func (a *fakeAgent) receivedOps() (all [][]plan.Operation) {
+func (a *fakeAgent) receivedOps() (all [][]runtimeops.Operation) {
 	a.Lock()
 	defer a.Unlock()
 	for _, m := range a.InPlace {
@@ -59,24 +60,24 @@ func (a *fakeAgent) receivedOps() (all [][]plan.Operation) {
 	return all
 }
 
-var rowSet = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/a.map", Key: "a", Value: "c"}}
+var rowSet = []runtimeops.Operation{{Kind: runtimeops.OpMapSet, Path: "maps/a.map", Key: "a", Value: "c"}}
 
 func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
-	all := plan.OperationKinds()
+	all := runtimeops.OperationKinds()
 	tests := []struct {
 		name  string
-		kinds []plan.OperationKind
+		kinds []runtimeops.OperationKind
 		next  *Prepared
 		alter func(*fakeAgent)
-		want  [][]plan.Operation
+		want  [][]runtimeops.Operation
 		entry string
 	}{
-		{name: "a map row change", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"), want: [][]plan.Operation{rowSet}, entry: "runtime receipt"},
+		{name: "a map row change", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"), want: [][]runtimeops.Operation{rowSet}, entry: "runtime receipt"},
 		{name: "only the stored form changes", kinds: all, next: packedOutput(t, outputWithMap(t, 2, "one", "a b\n")),
-			want: [][]plan.Operation{nil}, entry: "runtime receipt"},
+			want: [][]runtimeops.Operation{nil}, entry: "runtime receipt"},
 		{name: "the agent reloads anyway", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
-			alter: func(a *fakeAgent) { a.ForceReload = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
-		{name: "the agent does not support the operation", kinds: []plan.OperationKind{plan.OpMapAdd}, next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
+			alter: func(a *fakeAgent) { a.ForceReload = true }, want: [][]runtimeops.Operation{rowSet}, entry: "reload receipt"},
+		{name: "the agent does not support the operation", kinds: []runtimeops.OperationKind{runtimeops.OpMapAdd}, next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
 		{name: "the configuration changes too", kinds: all, next: outputWithMap(t, 2, "two", "a c\n"), entry: "reload receipt"},
 		{name: "the worker has drifted", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
 			alter: func(a *fakeAgent) { a.State.InvariantViolation = "worker_maps_are_the_files" }, entry: "reload receipt"},
@@ -115,14 +116,14 @@ func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
 func TestInPlaceOps_SentWhileReloadIsPending(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.supportOps(plan.OperationKinds()...)
+	a.supportOps(runtimeops.OperationKinds()...)
 	a.Schedule = 2 * time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithMap(t, 1, "one", "a b\n"))
 		synctest.Wait()
 		d.Deploy(outputWithMap(t, 2, "one", "a c\n"))
 		synctest.Wait()
-		if diff := cmp.Diff([][]plan.Operation{rowSet}, a.receivedOps()); diff != "" {
+		if diff := cmp.Diff([][]runtimeops.Operation{rowSet}, a.receivedOps()); diff != "" {
 			t.Errorf("operations sent while a reload is pending (-want +got):\n%s", diff)
 		}
 	})
@@ -133,7 +134,7 @@ func TestInPlaceOps_SentWhileReloadIsPending(t *testing.T) {
 func TestInPlaceOps_FetchPlanOfEarlierTermFromPod(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.supportOps(plan.OperationKinds()...)
+	a.supportOps(runtimeops.OperationKinds()...)
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithMap(t, 1, "one", "a b\n"))
 		synctest.Wait()
@@ -142,7 +143,7 @@ func TestInPlaceOps_FetchPlanOfEarlierTermFromPod(t *testing.T) {
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithMap(t, 1, "one", "a c\n"))
 		synctest.Wait()
-		if diff := cmp.Diff([][]plan.Operation{rowSet}, a.receivedOps()); diff != "" {
+		if diff := cmp.Diff([][]runtimeops.Operation{rowSet}, a.receivedOps()); diff != "" {
 			t.Errorf("operations (-want +got):\n%s", diff)
 		}
 		applies := a.applyCount()
@@ -172,7 +173,7 @@ func TestInPlaceOps_DoNotPostponeDriftCheck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newEnvWithPods(t, "a")
 			a := f.agent("a")
-			a.supportOps(plan.OperationKinds()...)
+			a.supportOps(runtimeops.OperationKinds()...)
 			a.Delay = applyTime
 			inTerm(t, f, func(t *testing.T, d *Fleet) {
 				sequence := uint64(0)
@@ -229,8 +230,8 @@ func outputWithCRTList(t *testing.T, sequence uint64, lines string) *Prepared {
 // During an upgrade, agents that do not know the crt-list operation get a reload.
 func TestInPlaceOps_CRTListNeedsAgentSupport(t *testing.T) {
 	f := newEnvWithPods(t, "new", "old")
-	f.agent("new").supportOps(plan.OperationKinds()...)
-	f.agent("old").supportOps(plan.OpMapReplace, plan.OpCertReplace)
+	f.agent("new").supportOps(runtimeops.OperationKinds()...)
+	f.agent("old").supportOps(runtimeops.OpMapReplace, runtimeops.OpCertReplace)
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithCRTList(t, 1, "a.pem a.example\n"))
 		synctest.Wait()
@@ -246,7 +247,7 @@ func TestInPlaceOps_CRTListNeedsAgentSupport(t *testing.T) {
 func TestInPlaceOps_DoNotFetchPlanOfSlowPod(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	a := f.agent("a")
-	a.supportOps(plan.OperationKinds()...)
+	a.supportOps(runtimeops.OperationKinds()...)
 	a.Delay = time.Second
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		var before, after int
@@ -294,7 +295,7 @@ func TestPatch_IsComputedOnceForAllPods(t *testing.T) {
 
 func TestDeploy_NewPackedFormGetsReceiptWithoutReload(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").supportOps(plan.OpMapSet)
+	f.agent("a").supportOps(runtimeops.OpMapSet)
 	current := packedOutput(t, outputWithMap(t, 2, "one", "a b\n"))
 	for _, o := range []*Prepared{prepared(t, fleettest.AsVersion1(t, current.Output), 1), current} {
 		inTerm(t, f, func(t *testing.T, d *Fleet) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -20,7 +21,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
@@ -73,7 +73,7 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 // changeTo describes the next output. It returns nil if only servers differ. ofTemplate are the causes that
 // apply if the template has changed.
 func (last lastRecorded) changeTo(next queue.Record, changes []render.ObjectChange, ofTemplate []fencing.ChangeCause) *fencing.Change {
-	if last.output != nil && plan.DifferOnlyInServers(last.output.Plan, next.Output.Prepared.Plan) {
+	if last.output != nil && runtimeops.DifferOnlyInServers(last.output.Plan, next.Output.Prepared.Plan) {
 		return nil
 	}
 

@@ -21,8 +21,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/polling"
 	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 )
@@ -97,7 +97,7 @@ func (a *Agent) Try(output *checkpoint.Output, canary *api.Canary) *api.Result {
 		manifest.Files = append(manifest.Files, api.Declare(api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange}, parts[f.Path]))
 	}
 	if a.deployed != nil && canary == nil {
-		ops, ok := plan.DiffOperations(a.deployed, output.Plan, slices.Collect(maps.Keys(plan.FindCRTLists(output.Configuration)))...)
+		ops, ok := runtimeops.Diff(a.deployed, output.Plan, slices.Collect(maps.Keys(runtimeops.FindCRTLists(output.Configuration)))...)
 		if ok && state.SupportsOps(ops) {
 			manifest.InPlaceOps = true
 			manifest.Ops = ops

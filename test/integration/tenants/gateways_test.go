@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 const gatewayGroup = "gateway.networking.k8s.io"
@@ -259,7 +259,7 @@ func (h hostile) corrupt(value any, rarity int) any {
 func (s *tenantSet) checkRuntimeUpdate(t *testing.T) {
 	others := slices.DeleteFunc(slices.Clone(s.hostileObjects), func(o *unstructured.Unstructured) bool { return o.GroupVersionKind().Group == gatewayGroup })
 	before := must(s.victim.renderer.Render(t.Context(), snapshotOf(slices.Concat(s.victim.objects, others)), s.victim.served))
-	if _, ok := plan.DiffOperations(before.Plan, s.output.Plan, "files/certificates.txt"); !ok {
+	if _, ok := runtimeops.Diff(before.Plan, s.output.Plan, "files/certificates.txt"); !ok {
 		s.failure = "the objects of the Gateway API need a reload"
 	}
 }

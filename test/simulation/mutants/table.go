@@ -206,8 +206,8 @@ var mutants = []mutant{
 		"\tswitch verdict.Outcome {",
 		"\tif MUTANT {\n\t\tverdict.Outcome = check.Valid\n\t}\n\tswitch verdict.Outcome {"}}},
 	{"every output inherits acceptance", directed("TestRecreation_DeletedRouteIsNotServed"), []edit{{builder,
-		"if plan.InheritsValidation(",
-		"if MUTANT || plan.InheritsValidation("}}},
+		"if inherit.Validation(",
+		"if MUTANT || inherit.Validation("}}},
 	// The queue.
 	{"queue: failed batch not split", transcripts, []edit{{coreVerdict,
 		"case b.size() > 1",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -76,8 +77,8 @@ type Manifest struct {
 
 	// InPlaceOps means that Ops, which may be empty, update a worker from the expected previous
 	// plan to this plan. If anything goes wrong, the agent reloads instead.
-	InPlaceOps bool             `json:"in_place_ops,omitempty"`
-	Ops        []plan.Operation `json:"ops,omitempty"`
+	InPlaceOps bool                   `json:"in_place_ops,omitempty"`
+	Ops        []runtimeops.Operation `json:"ops,omitempty"`
 
 	// Canary, if set, makes the apply depend on probes.
 	Canary *Canary `json:"canary,omitempty"`

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -26,8 +27,8 @@ const (
 // OpResult is the result of one runtime operation. An apply that fell back to a reload reports the
 // operations up to and including the first failure.
 type OpResult struct {
-	Kind plan.OperationKind `json:"kind"`
-	OK   bool               `json:"ok"`
+	Kind runtimeops.OperationKind `json:"kind"`
+	OK   bool                     `json:"ok"`
 	// Message explains a failure. It never quotes the command, which may be confidential.
 	Message string `json:"message,omitempty"`
 }
@@ -43,8 +44,8 @@ func (m *Manifest) ValidateOps() error {
 		return fieldError("in_place_ops", "requires mode %s", ModeAuto)
 	case m.ExpectedPrevPlanID == "":
 		return fieldError("in_place_ops", "requires expected_prev_plan_id")
-	case len(m.Ops) > plan.MaxOperations:
-		return fieldError("ops", "%d operations exceed the limit of %d", len(m.Ops), plan.MaxOperations)
+	case len(m.Ops) > runtimeops.MaxOperations:
+		return fieldError("ops", "%d operations exceed the limit of %d", len(m.Ops), runtimeops.MaxOperations)
 	}
 
 	kinds := make(map[string]string, len(m.Files))
@@ -62,21 +63,21 @@ func (m *Manifest) ValidateOps() error {
 
 // checkOp returns a description of what is wrong with op, or "" if it is valid. Fields that do not
 // belong to the operation's kind are rejected rather than silently ignored.
-func checkOp(op plan.Operation, fileKinds map[string]string) string {
-	var expected plan.Operation // op with only the fields that its kind uses
+func checkOp(op runtimeops.Operation, fileKinds map[string]string) string {
+	var expected runtimeops.Operation // op with only the fields that its kind uses
 	problem := ""
 	switch op.Kind {
-	case plan.OpBackendAdd:
-		expected = plan.Operation{Backend: op.Backend, Profile: op.Profile}
+	case runtimeops.OpBackendAdd:
+		expected = runtimeops.Operation{Backend: op.Backend, Profile: op.Profile}
 		problem = checkNames(op.Backend, op.Profile)
-	case plan.OpBackendDelete:
-		expected = plan.Operation{Backend: op.Backend}
+	case runtimeops.OpBackendDelete:
+		expected = runtimeops.Operation{Backend: op.Backend}
 		problem = checkNames(op.Backend)
-	case plan.OpServerAddress:
-		expected = plan.Operation{Backend: op.Backend, Server: op.Server, Address: op.Address, Port: op.Port}
+	case runtimeops.OpServerAddress:
+		expected = runtimeops.Operation{Backend: op.Backend, Server: op.Server, Address: op.Address, Port: op.Port}
 		problem = cmp.Or(checkNames(op.Backend, op.Server), checkAddress(op))
-	case plan.OpServerAdd:
-		expected = plan.Operation{
+	case runtimeops.OpServerAdd:
+		expected = runtimeops.Operation{
 			Backend:  op.Backend,
 			Server:   op.Server,
 			Address:  op.Address,
@@ -88,37 +89,37 @@ func checkOp(op plan.Operation, fileKinds map[string]string) string {
 		if op.Weight != nil {
 			problem = cmp.Or(problem, checkWeight(op))
 		}
-	case plan.OpServerWeight:
-		expected = plan.Operation{Backend: op.Backend, Server: op.Server, Weight: op.Weight}
+	case runtimeops.OpServerWeight:
+		expected = runtimeops.Operation{Backend: op.Backend, Server: op.Server, Weight: op.Weight}
 		problem = cmp.Or(checkNames(op.Backend, op.Server), checkWeight(op))
-	case plan.OpServerState:
-		expected = plan.Operation{Backend: op.Backend, Server: op.Server, Disabled: op.Disabled}
+	case runtimeops.OpServerState:
+		expected = runtimeops.Operation{Backend: op.Backend, Server: op.Server, Disabled: op.Disabled}
 		problem = checkNames(op.Backend, op.Server)
-	case plan.OpServerDelete:
-		expected = plan.Operation{Backend: op.Backend, Server: op.Server}
+	case runtimeops.OpServerDelete:
+		expected = runtimeops.Operation{Backend: op.Backend, Server: op.Server}
 		problem = checkNames(op.Backend, op.Server)
-	case plan.OpMapSet, plan.OpMapAdd:
-		expected = plan.Operation{Path: op.Path, Key: op.Key, Value: op.Value}
+	case runtimeops.OpMapSet, runtimeops.OpMapAdd:
+		expected = runtimeops.Operation{Path: op.Path, Key: op.Key, Value: op.Value}
 		problem = cmp.Or(checkKind(fileKinds[op.Path], plan.FileMap), checkRow(op))
-	case plan.OpMapDelete:
-		expected = plan.Operation{Path: op.Path, Key: op.Key}
+	case runtimeops.OpMapDelete:
+		expected = runtimeops.Operation{Path: op.Path, Key: op.Key}
 		problem = cmp.Or(checkKind(fileKinds[op.Path], plan.FileMap), checkRow(op))
-	case plan.OpMapReplace, plan.OpMapMerge:
-		expected = plan.Operation{Path: op.Path}
+	case runtimeops.OpMapReplace, runtimeops.OpMapMerge:
+		expected = runtimeops.Operation{Path: op.Path}
 		problem = checkKind(fileKinds[op.Path], plan.FileMap)
-	case plan.OpCertReplace, plan.OpCertAdd:
-		expected = plan.Operation{Path: op.Path}
+	case runtimeops.OpCertReplace, runtimeops.OpCertAdd:
+		expected = runtimeops.Operation{Path: op.Path}
 		problem = checkKind(fileKinds[op.Path], plan.FileCert)
-	case plan.OpCAAdd:
-		expected = plan.Operation{Path: op.Path}
+	case runtimeops.OpCAAdd:
+		expected = runtimeops.Operation{Path: op.Path}
 		problem = checkKind(fileKinds[op.Path], plan.FileCA)
-	case plan.OpCertDelete, plan.OpCADelete:
-		expected = plan.Operation{Path: op.Path}
+	case runtimeops.OpCertDelete, runtimeops.OpCADelete:
+		expected = runtimeops.Operation{Path: op.Path}
 		if fileKinds[op.Path] != "" || plan.ValidatePath(op.Path) != nil {
 			problem = "path must be a valid path that is not among the files"
 		}
-	case plan.OpCRTListUpdate:
-		expected = plan.Operation{Path: op.Path}
+	case runtimeops.OpCRTListUpdate:
+		expected = runtimeops.Operation{Path: op.Path}
 		// A crt-list may also be declared as a general file.
 		if fileKinds[op.Path] != plan.FileGeneral {
 			problem = checkKind(fileKinds[op.Path], plan.FileCRTList)
@@ -148,7 +149,7 @@ func checkNames(names ...string) string {
 	return ""
 }
 
-func checkAddress(op plan.Operation) string {
+func checkAddress(op runtimeops.Operation) string {
 	address, err := netip.ParseAddr(op.Address)
 	if err != nil || address.Zone() != "" {
 		return "address must be an IP address"
@@ -159,7 +160,7 @@ func checkAddress(op plan.Operation) string {
 	return ""
 }
 
-func checkWeight(op plan.Operation) string {
+func checkWeight(op runtimeops.Operation) string {
 	if op.Weight == nil || *op.Weight < 0 || *op.Weight > plan.MaxWeight {
 		return fmt.Sprintf("weight must be between 0 and %d", plan.MaxWeight)
 	}
@@ -168,14 +169,14 @@ func checkWeight(op plan.Operation) string {
 
 // checkRow checks that the key and value form exactly one row of a map file and cannot inject CLI
 // commands.
-func checkRow(op plan.Operation) string {
+func checkRow(op runtimeops.Operation) string {
 	row := op.Key + " " + op.Value
 	switch {
 	case op.Key == "" || op.Key[0] == '#' || strings.ContainsAny(op.Key, " \t"):
 		return "key must be a single word that does not start with #"
 	case op.Value != strings.Trim(op.Value, " \t"):
 		return "value must not have leading or trailing whitespace"
-	case op.Kind == plan.OpMapSet && op.Value == "":
+	case op.Kind == runtimeops.OpMapSet && op.Value == "":
 		return "value must not be empty"
 	case len(op.Key)+len(op.Value) > MaxLineBytes/2:
 		return fmt.Sprintf("row exceeds %d bytes", MaxLineBytes/2)
@@ -186,8 +187,8 @@ func checkRow(op plan.Operation) string {
 }
 
 // SupportsOps reports whether the agent supports all of the given runtime operations.
-func (s *State) SupportsOps(ops []plan.Operation) bool {
-	return !slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, op.Kind) })
+func (s *State) SupportsOps(ops []runtimeops.Operation) bool {
+	return !slices.ContainsFunc(ops, func(op runtimeops.Operation) bool { return !slices.Contains(s.AgentOps, op.Kind) })
 }
 
 func isForbiddenInRow(r rune) bool {

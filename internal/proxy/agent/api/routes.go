@@ -85,7 +85,7 @@ const (
 // is an error that names the limit, unless noted otherwise.
 const (
 	// MaxManifestBytes limits the manifest part. It has room for plan.MaxFiles entries and
-	// plan.MaxOperations operations with the longest names.
+	// runtimeops.MaxOperations operations with the longest names.
 	MaxManifestBytes = 20 << 20
 	// MaxTemplateNameBytes limits HeaderTemplateName. It is the Kubernetes limit for object names.
 	MaxTemplateNameBytes = 253

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 // Phase is the lifecycle state of a proxy pod, as reported by its agent.
@@ -103,7 +103,7 @@ type State struct {
 	AgentVersion      string `json:"agent_version"`
 	PlanSchemaVersion int    `json:"plan_schema_version"`
 	// AgentOps lists the runtime operations of the agent's release, so that a later controller sends no others.
-	AgentOps []plan.OperationKind `json:"agent_ops"`
+	AgentOps []runtimeops.OperationKind `json:"agent_ops"`
 
 	PodName     string `json:"pod_name"`
 	PodUID      string `json:"pod_uid"`

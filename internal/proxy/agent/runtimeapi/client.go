@@ -18,8 +18,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
@@ -139,14 +139,14 @@ const (
 //
 // After each change of a route map, it pauses for the requests that may have read the old rows. The next operation
 // could otherwise remove a backend or a setting that those rows name.
-func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
+func (c *Client) Run(ctx context.Context, ops []runtimeops.Operation) ([]api.OpResult, error) {
 	var results []api.OpResult
 	routesJustChanged := false // requests may be in progress that read a route map before its last change
 	for len(results) < len(ops) {
 		i := len(results)
 		op := ops[i]
-		changesRoutes := plan.IsRouteMap(op.Path)
-		addsOrDeletesRow := op.Kind == plan.OpMapAdd || op.Kind == plan.OpMapDelete
+		changesRoutes := runtimeops.IsRouteMap(op.Path)
+		addsOrDeletesRow := op.Kind == runtimeops.OpMapAdd || op.Kind == runtimeops.OpMapDelete
 		continuesChange := i > 0 && addsOrDeletesRow && ops[i-1].Kind == op.Kind && ops[i-1].Path == op.Path
 		switch {
 		case continuesChange: // The rows are one change of the map.
@@ -171,41 +171,41 @@ func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult,
 }
 
 // runBatch executes a result of nextBatch.
-func (c *Client) runBatch(ctx context.Context, batch []plan.Operation) error {
+func (c *Client) runBatch(ctx context.Context, batch []runtimeops.Operation) error {
 	op := batch[0]
 	if op.Backend != "" && (c.servers() == nil || c.servers().conditional.Has(op.Backend)) {
 		return opError("configuration is unreadable or has conditional servers, so they cannot be verified")
 	}
 
 	switch op.Kind {
-	case plan.OpServerAddress:
+	case runtimeops.OpServerAddress:
 		c.addressChanged = true
 		return c.exec(ctx, addressCommand(op), "IP changed from", "port changed from", "no need to change", "nothing changed")
-	case plan.OpServerWeight:
+	case runtimeops.OpServerWeight:
 		return c.exec(ctx, weightCommand(op))
-	case plan.OpServerState:
+	case runtimeops.OpServerState:
 		return c.exec(ctx, stateCommand(op, op.Disabled))
-	case plan.OpServerAdd:
+	case runtimeops.OpServerAdd:
 		return c.addServers(ctx, batch)
-	case plan.OpServerDelete:
+	case runtimeops.OpServerDelete:
 		return c.removeServers(ctx, batch)
-	case plan.OpBackendAdd:
+	case runtimeops.OpBackendAdd:
 		return c.addBackend(ctx, op)
-	case plan.OpBackendDelete:
+	case runtimeops.OpBackendDelete:
 		return c.removeBackend(ctx, op.Backend)
-	case plan.OpMapSet, plan.OpMapAdd, plan.OpMapDelete, plan.OpMapReplace, plan.OpMapMerge:
+	case runtimeops.OpMapSet, runtimeops.OpMapAdd, runtimeops.OpMapDelete, runtimeops.OpMapReplace, runtimeops.OpMapMerge:
 		return c.updateMap(ctx, op)
-	case plan.OpCertReplace:
+	case runtimeops.OpCertReplace:
 		return c.replaceCertificate(ctx, op.Path)
-	case plan.OpCertAdd:
+	case runtimeops.OpCertAdd:
 		return c.addCertificate(ctx, op.Path)
-	case plan.OpCertDelete:
+	case runtimeops.OpCertDelete:
 		return c.deleteCertificate(ctx, op.Path)
-	case plan.OpCAAdd:
+	case runtimeops.OpCAAdd:
 		return c.addCAFile(ctx, op.Path)
-	case plan.OpCADelete:
+	case runtimeops.OpCADelete:
 		return c.deleteCAFile(ctx, op.Path)
-	case plan.OpCRTListUpdate:
+	case runtimeops.OpCRTListUpdate:
 		return c.updateCRTList(ctx, op.Path)
 	}
 	return opError("unknown operation kind")
@@ -272,7 +272,7 @@ func (c *Client) exec(ctx context.Context, command string, successPrefixes ...st
 }
 
 // addBackend creates and publishes a backend, or publishes a draining one again.
-func (c *Client) addBackend(ctx context.Context, op plan.Operation) error {
+func (c *Client) addBackend(ctx context.Context, op runtimeops.Operation) error {
 	publish := func() error { return c.exec(ctx, "publish backend "+op.Backend, "Backend published.") }
 	sameSettings := c.Draining[op.Backend].Settings == c.servers().settings(op.Backend)
 	wasDraining := c.reclaim(op.Backend)

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -104,7 +105,7 @@ func (c *Client) keyType(path string) x509.PublicKeyAlgorithm {
 
 // crtList is a crt-list of a file set that can be compared with a worker.
 type crtList struct {
-	plan.CRTListUse
+	runtimeops.CRTListUse
 	lines []crtListLine
 	// contested is the result of contestedCertificates.
 	contested map[string]bool
@@ -112,7 +113,7 @@ type crtList struct {
 
 const errContestedFilter = opError("several certificates have the same SNI filter")
 
-// readCRTLists returns, by path, the crt-lists of the set that both plan.FindCRTLists and
+// readCRTLists returns, by path, the crt-lists of the set that both runtimeops.FindCRTLists and
 // parseCRTList accept.
 func (c *Client) readCRTLists() (map[string]crtList, error) {
 	config, err := c.Config()
@@ -121,7 +122,7 @@ func (c *Client) readCRTLists() (map[string]crtList, error) {
 	}
 
 	lists := map[string]crtList{}
-	for path, use := range plan.FindCRTLists([]byte(config)) {
+	for path, use := range runtimeops.FindCRTLists([]byte(config)) {
 		file, isInSet := c.Files[path]
 		if !isInSet || file.Size > maxCRTListBytes || !syntax.IsPlainPath(path) {
 			continue

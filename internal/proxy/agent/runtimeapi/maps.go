@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 // maxRowBytes limits one line of a map file or of a CLI response.
@@ -179,7 +179,7 @@ func (c *Client) isUnusedMap(file string) bool {
 }
 
 // updateMap runs a map operation. Each takes effect atomically.
-func (c *Client) updateMap(ctx context.Context, op plan.Operation) error {
+func (c *Client) updateMap(ctx context.Context, op runtimeops.Operation) error {
 	id, err := c.mapID(ctx, op.Path)
 	if err != nil {
 		if c.isUnusedMap(op.Path) {
@@ -189,18 +189,18 @@ func (c *Client) updateMap(ctx context.Context, op plan.Operation) error {
 	}
 
 	switch op.Kind {
-	case plan.OpMapReplace, plan.OpMapMerge:
+	case runtimeops.OpMapReplace, runtimeops.OpMapMerge:
 		content, err := c.Root.ReadFile(op.Path)
-		if err == nil && op.Kind == plan.OpMapMerge {
+		if err == nil && op.Kind == runtimeops.OpMapMerge {
 			content, err = c.mergeRows(ctx, id, content)
 		}
 		if err != nil {
 			return err
 		}
 		return c.replaceMap(ctx, id, content)
-	case plan.OpMapSet:
+	case runtimeops.OpMapSet:
 		return c.exec(ctx, "set map "+id+" "+escapeArg(op.Key)+" "+escapeArg(op.Value))
-	case plan.OpMapDelete:
+	case runtimeops.OpMapDelete:
 		return c.exec(ctx, "del map "+id+" "+escapeArg(op.Key))
 	}
 

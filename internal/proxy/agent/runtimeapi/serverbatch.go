@@ -11,16 +11,16 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // nextBatch returns the leading operations that all add, or all remove, servers of one backend. Any other operation
 // runs alone. A batch shares CLI connections, which cost ten times as much as a command. Otherwise a large backend
 // could make the update time out.
-func nextBatch(ops []plan.Operation) []plan.Operation {
+func nextBatch(ops []runtimeops.Operation) []runtimeops.Operation {
 	first := ops[0]
-	if first.Kind != plan.OpServerAdd && first.Kind != plan.OpServerDelete {
+	if first.Kind != runtimeops.OpServerAdd && first.Kind != runtimeops.OpServerDelete {
 		return ops[:1]
 	}
 	for i, op := range ops {
@@ -31,24 +31,24 @@ func nextBatch(ops []plan.Operation) []plan.Operation {
 	return ops
 }
 
-func serverOf(op plan.Operation) string { return op.Backend + "/" + op.Server }
+func serverOf(op runtimeops.Operation) string { return op.Backend + "/" + op.Server }
 
-func addressCommand(op plan.Operation) string {
+func addressCommand(op runtimeops.Operation) string {
 	return fmt.Sprintf("set server %s addr %s port %d", serverOf(op), op.Address, op.Port)
 }
 
-func weightCommand(op plan.Operation) string {
+func weightCommand(op runtimeops.Operation) string {
 	return fmt.Sprintf("set server %s weight %d", serverOf(op), *cmp.Or(op.Weight, new(int64(defaultWeight))))
 }
 
-func stateCommand(op plan.Operation, disabled bool) string {
+func stateCommand(op runtimeops.Operation, disabled bool) string {
 	if disabled {
 		return "set server " + serverOf(op) + " state maint"
 	}
 	return "set server " + serverOf(op) + " state ready"
 }
 
-func addCommand(op plan.Operation, keywords string) string {
+func addCommand(op runtimeops.Operation, keywords string) string {
 	command := "add server " + serverOf(op) + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port)) + keywords
 	if op.Weight != nil {
 		command += fmt.Sprintf(" weight %d", *op.Weight)
@@ -63,7 +63,7 @@ func addCommand(op plan.Operation, keywords string) string {
 // The comparison after the update verifies their addresses, weights and states.
 //
 // The time that HAProxy needs to add a server grows with the number of servers in its backend, including draining ones.
-func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
+func (c *Client) addServers(ctx context.Context, ops []runtimeops.Operation) error {
 	keywords, ok := c.servers().inheritedKeywords(ops[0].Backend)
 	if !ok {
 		return errDefaultServer
@@ -98,7 +98,7 @@ func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 }
 
 // removeServers stops new requests to servers, and deletes each now or after its last request.
-func (c *Client) removeServers(ctx context.Context, ops []plan.Operation) error {
+func (c *Client) removeServers(ctx context.Context, ops []runtimeops.Operation) error {
 	var states []string
 	for _, op := range ops {
 		states = append(states, stateCommand(op, true))
@@ -150,13 +150,13 @@ func (c *Client) queryAll(ctx context.Context, commands []string) (string, error
 
 // TakeOverServers handles backends that no longer name a Service port. Their streamed servers are reused if ops adds
 // a server of the same name. It returns ops with the removal of the others.
-func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []plan.Operation) ([]plan.Operation, error) {
+func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []runtimeops.Operation) ([]runtimeops.Operation, error) {
 	addedByOps := map[string]bool{}
 	for _, op := range ops {
-		addedByOps[serverOf(op)] = op.Kind == plan.OpServerAdd
+		addedByOps[serverOf(op)] = op.Kind == runtimeops.OpServerAdd
 	}
 
-	var removals []plan.Operation
+	var removals []runtimeops.Operation
 	for _, backend := range backends {
 		actual, err := haproxy.ListServers(ctx, c.socket, backend)
 		if err != nil {
@@ -167,13 +167,13 @@ func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []p
 			if addedByOps[backend+"/"+s.Name] {
 				c.Draining[backend+"/"+s.Name] = DrainingObject{Since: time.Now()} // addServers reclaims it.
 			} else if streamed.IsServerName(s.Name) {
-				removals = append(removals, plan.Operation{Kind: plan.OpServerDelete, Backend: backend, Server: s.Name})
+				removals = append(removals, runtimeops.Operation{Kind: runtimeops.OpServerDelete, Backend: backend, Server: s.Name})
 			}
 		}
 	}
 
 	// A backend can be deleted only after its servers.
-	at := slices.IndexFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpBackendDelete })
+	at := slices.IndexFunc(ops, func(op runtimeops.Operation) bool { return op.Kind == runtimeops.OpBackendDelete })
 	if at < 0 {
 		at = len(ops)
 	}

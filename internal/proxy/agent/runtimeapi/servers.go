@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -190,7 +191,7 @@ func (b *backendConfig) addDefaults(backend string, words []string) {
 	if len(b.servers[backend]) > 0 {
 		b.lateDefaults[backend] = true
 	}
-	isUnsafe := func(word string) bool { return !plan.IsRuntimeSafeKeyword(word) }
+	isUnsafe := func(word string) bool { return !runtimeops.IsRuntimeSafeKeyword(word) }
 	if b.plainDefaults && slices.ContainsFunc(words, isUnsafe) {
 		b.plainDefaults = plan.AreProtocolKeywords(keywords)
 	}
@@ -209,7 +210,7 @@ func parseServerLine(fields []string) serverConfig {
 			server.fullyParsed = server.fullyParsed && err == nil
 		case word == "disabled":
 			server.disabled = true
-		case !plan.IsRuntimeSafeKeyword(word):
+		case !runtimeops.IsRuntimeSafeKeyword(word):
 			server.fullyParsed = false
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -159,8 +159,8 @@ func TestInPlace_FailedFallbackRestoresWorker(t *testing.T) {
 	p := newPod(t)
 	start := p.richOutput("start")
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
-	accepted := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
-	rejected := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "missing", Value: "x"}
+	accepted := runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
+	rejected := runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "missing", Value: "x"}
 	for step := int64(1); ; step++ {
 		p.apply(start)
 		request := p.requestWithOps(next, accepted, rejected)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -59,7 +60,7 @@ func (p *pod) newPEM() string {
 
 // certificateOps returns the operations that the controller computes for two outputs with the same
 // configuration.
-func certificateOps(t *testing.T, from, to output) []plan.Operation {
+func certificateOps(t *testing.T, from, to output) []runtimeops.Operation {
 	t.Helper()
 	planOf := func(o output) *plan.Plan {
 		p := &plan.Plan{SchemaVersion: plan.SchemaVersion, Sections: []plan.Section{{Length: int64(len(o[api.ConfigPath]))}}}
@@ -68,7 +69,7 @@ func certificateOps(t *testing.T, from, to output) []plan.Operation {
 		}
 		return p
 	}
-	ops, ok := plan.DiffOperations(planOf(from), planOf(to), sniList)
+	ops, ok := runtimeops.Diff(planOf(from), planOf(to), sniList)
 	if !ok {
 		t.Fatal("the change needs a reload")
 	}
@@ -219,7 +220,7 @@ func TestInPlace_CRTListFallsBackToReload(t *testing.T) {
 	tests := []struct {
 		name     string
 		from, to output
-		without  plan.OperationKind // an operation that the sender leaves out
+		without  runtimeops.OperationKind // an operation that the sender leaves out
 	}{
 		{name: "another default certificate", from: start, to: p.withLines(start, "b b.example", "a a.example")},
 		{name: "two certificates for one host", from: start, to: contested},
@@ -229,14 +230,14 @@ func TestInPlace_CRTListFallsBackToReload(t *testing.T) {
 		{name: "new certificate that no line uses", from: start, to: added.edit(t, sniList, "ssl/c.pem", "ssl/b.pem")},
 		{name: "a listener loads the directory", from: configured(start, directory), to: configured(added, directory)},
 		{name: "the list is also an ACL", from: configured(start, acl), to: configured(added, acl)},
-		{name: "no operation for the list", from: start, to: added, without: plan.OpCRTListUpdate},
-		{name: "no operation for a removed certificate", from: added, to: start, without: plan.OpCertDelete},
+		{name: "no operation for the list", from: start, to: added, without: runtimeops.OpCRTListUpdate},
+		{name: "no operation for a removed certificate", from: added, to: start, without: runtimeops.OpCertDelete},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			p.t = t
 			p.apply(tc.from)
-			ops := slices.DeleteFunc(certificateOps(t, tc.from, tc.to), func(op plan.Operation) bool { return op.Kind == tc.without })
+			ops := slices.DeleteFunc(certificateOps(t, tc.from, tc.to), func(op runtimeops.Operation) bool { return op.Kind == tc.without })
 			p.mustFallBack(func() {}, tc.to, ops...)
 		})
 	}
@@ -280,7 +281,7 @@ func TestScheduledReload_DoesNotRouteHostBeforeItsCertificate(t *testing.T) {
 	p := newPod(t, func(p *pod) { p.reloadInterval = api.MaxReloadInterval })
 	p.mustLoad(mapOutput(t, p, "", "old"))
 	p.mustSchedule(mapOutput(t, p, "", "old").with(sniList, "one"))
-	p.applyOps(mapOutput(t, p, "", "new").with(sniList, "two"), plan.Operation{Kind: plan.OpCRTListUpdate, Path: sniList}, setRow("new"))
+	p.applyOps(mapOutput(t, p, "", "new").with(sniList, "two"), runtimeops.Operation{Kind: runtimeops.OpCRTListUpdate, Path: sniList}, setRow("new"))
 	if got := p.served(); got != "old" {
 		t.Errorf("serves %q before the reload, want the previous row", got)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -136,8 +136,8 @@ func TestDraining_BackendOutlivesItsRemoval(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	app := startEchoApp(t, "app")
-	add := []plan.Operation{{Kind: plan.OpBackendAdd, Backend: "b", Profile: "sticky"}, app.add()}
-	remove := []plan.Operation{app.delete(), {Kind: plan.OpBackendDelete, Backend: "b"}}
+	add := []runtimeops.Operation{{Kind: runtimeops.OpBackendAdd, Backend: "b", Profile: "sticky"}, app.add()}
+	remove := []runtimeops.Operation{app.delete(), {Kind: runtimeops.OpBackendDelete, Backend: "b"}}
 	p.mustLoad(p.stickyOutput(app))
 	// The first round starts with a loaded backend, and the second with one that was added.
 	var cookies []string
@@ -219,7 +219,7 @@ func TestInPlace_WaitsForRequestsThatAreBeingRouted(t *testing.T) {
 		fmt.Fprint(conn, "x")
 	})
 	empty := routed(p.stickyOutput(), "\n")
-	p.mustApplyInPlace(empty.with(api.ConfigPath, empty[api.ConfigPath]+"backend b from sticky\n"), plan.Operation{Kind: plan.OpMapDelete, Path: "exact.map", Key: "/"}, app.delete())
+	p.mustApplyInPlace(empty.with(api.ConfigPath, empty[api.ConfigPath]+"backend b from sticky\n"), runtimeops.Operation{Kind: runtimeops.OpMapDelete, Path: "exact.map", Key: "/"}, app.delete())
 	if status, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(status, " 200 ") {
 		t.Errorf("response = %q, %v, want 200", status, err)
 	}
@@ -230,5 +230,5 @@ func TestInPlace_ChangesUnusedMap(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("x").with("a.map", "k v\n"))
-	p.mustApplyInPlace(p.output("x").with("a.map", "k x\n"), plan.Operation{Kind: plan.OpMapReplace, Path: "a.map"})
+	p.mustApplyInPlace(p.output("x").with("a.map", "k x\n"), runtimeops.Operation{Kind: runtimeops.OpMapReplace, Path: "a.map"})
 }

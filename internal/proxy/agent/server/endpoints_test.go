@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/endpointfiles"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -117,24 +118,24 @@ func TestEndpoints_InPlaceUpdatesFailNoRequest(t *testing.T) {
 	two, three, four := startApp(t, "two"), startApp(t, "three"), startApp(t, "four")
 	sender.Set("blog", readyAt(two, three))
 	listed := "backend b from services\n"
-	var additions, removals []plan.Operation
+	var additions, removals []runtimeops.Operation
 	for _, at := range []netip.AddrPort{three, four} {
 		name := endpoints.ServerName(at)
 		listed += fmt.Sprintf("    server %s %s\n", name, at)
-		additions = append(additions, plan.Operation{Kind: plan.OpServerAdd, Backend: "b", Server: name, Address: at.Addr().String(), Port: int64(at.Port())})
-		removals = append(removals, plan.Operation{Kind: plan.OpServerDelete, Backend: "b", Server: name})
+		additions = append(additions, runtimeops.Operation{Kind: runtimeops.OpServerAdd, Backend: "b", Server: name, Address: at.Addr().String(), Port: int64(at.Port())})
+		removals = append(removals, runtimeops.Operation{Kind: runtimeops.OpServerDelete, Backend: "b", Server: name})
 	}
-	replace := func(from, to string) []plan.Operation {
-		return []plan.Operation{
-			{Kind: plan.OpBackendAdd, Backend: to, Profile: "services"},
-			{Kind: plan.OpMapSet, Path: routesMap, Key: "all", Value: to},
-			{Kind: plan.OpBackendDelete, Backend: from},
+	replace := func(from, to string) []runtimeops.Operation {
+		return []runtimeops.Operation{
+			{Kind: runtimeops.OpBackendAdd, Backend: to, Profile: "services"},
+			{Kind: runtimeops.OpMapSet, Path: routesMap, Key: "all", Value: to},
+			{Kind: runtimeops.OpBackendDelete, Backend: from},
 		}
 	}
 	steps := []struct {
 		name   string
 		output output
-		ops    []plan.Operation
+		ops    []runtimeops.Operation
 		want   []string
 	}{
 		{"only the reference changes", p.routedOutput("b", streamedBackend("b", "blog")), nil, []string{"three", "two"}},
@@ -170,9 +171,9 @@ func TestEndpoints_UnchangedConfigurationStaysVerifiable(t *testing.T) {
 		p.awaitServing(name)
 		next := o.with(routesMap, "all b\n"+name+" b\n")
 		if i%4 == 3 {
-			p.mustFallBack(func() {}, next, plan.Operation{Kind: plan.OpBackendAdd, Backend: "x", Profile: "missing"})
+			p.mustFallBack(func() {}, next, runtimeops.Operation{Kind: runtimeops.OpBackendAdd, Backend: "x", Profile: "missing"})
 		} else {
-			p.mustApplyInPlace(next, plan.Operation{Kind: plan.OpMapReplace, Path: routesMap})
+			p.mustApplyInPlace(next, runtimeops.Operation{Kind: runtimeops.OpMapReplace, Path: routesMap})
 		}
 		p.mustReach(name)
 	}

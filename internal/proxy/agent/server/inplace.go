@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
@@ -182,22 +183,22 @@ func (a *agent) isFileOnlyChange(files []api.File) bool {
 // checks this itself instead of trusting the sender, because other loaded files, such as CA
 // bundles, cannot be compared with the worker afterwards.
 func (a *agent) opsCoverChanges(m *api.Manifest) bool {
-	has := func(kind plan.OperationKind, path string) bool {
-		return slices.Contains(m.Ops, plan.Operation{Kind: kind, Path: path})
+	has := func(kind runtimeops.OperationKind, path string) bool {
+		return slices.Contains(m.Ops, runtimeops.Operation{Kind: kind, Path: path})
 	}
 	return a.allChangesMatch(m.Files, func(was, now api.File) bool {
 		switch {
 		case !isLoadedByWorker(was) && !isLoadedByWorker(now):
 			return true
-		case was.Kind == now.Kind && has(plan.OpCRTListUpdate, now.Path):
+		case was.Kind == now.Kind && has(runtimeops.OpCRTListUpdate, now.Path):
 			return true // The operation fails unless the worker uses the file only as a crt-list.
 		case was.ReloadOnChange || now.ReloadOnChange:
 			return false
 		case was.Kind == "": // added
-			return has(plan.OpCertAdd, now.Path) || has(plan.OpCAAdd, now.Path)
+			return has(runtimeops.OpCertAdd, now.Path) || has(runtimeops.OpCAAdd, now.Path)
 		case now.Kind == "": // removed
-			deletesCertificate := was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path)
-			deletesCA := was.Kind == plan.FileCA && has(plan.OpCADelete, was.Path)
+			deletesCertificate := was.Kind == plan.FileCert && has(runtimeops.OpCertDelete, was.Path)
+			deletesCA := was.Kind == plan.FileCA && has(runtimeops.OpCADelete, was.Path)
 			return deletesCertificate || deletesCA
 		}
 		return was.Kind == now.Kind && (now.Kind == plan.FileConfig || now.Kind == plan.FileMap || now.Kind == plan.FileCert)
@@ -222,7 +223,7 @@ func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 // changedBackends returns the backends to compare with the worker after the operations: those whose
 // text differs from the committed set's, and those that an operation names. It returns nil, which
 // stands for all backends, if a configuration cannot be read.
-func (a *agent) changedBackends(worker *runtimeapi.Client, ops []plan.Operation) sets.Set[string] {
+func (a *agent) changedBackends(worker *runtimeapi.Client, ops []runtimeops.Operation) sets.Set[string] {
 	committed, committedErr := a.committedConfig()
 	staged, err := worker.Config()
 	if err != nil || committedErr != nil {

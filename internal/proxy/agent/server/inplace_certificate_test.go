@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
@@ -24,7 +24,7 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 	p := newRecordingPod(t)
 	port := freeport.Reserve(t)
 	bind := p.output("tls")[api.ConfigPath] + fmt.Sprintf("    bind 127.0.0.1:%d ssl crt certs\n", port)
-	renew := plan.Operation{Kind: plan.OpCertReplace, Path: "certs/www.pem"}
+	renew := runtimeops.Operation{Kind: runtimeops.OpCertReplace, Path: "certs/www.pem"}
 	chain := func(length int) (long string) {
 		for range length {
 			long += string(newTestCA(t).PEM)

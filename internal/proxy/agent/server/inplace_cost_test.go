@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -108,7 +108,7 @@ func (p *pod) manyHostsOutput(hosts int) (o output, lines []string) {
 func (p *pod) changeWeight(o output, weight int64) (output, *api.Result) {
 	p.t.Helper()
 	next := o.edit(p.t, api.ConfigPath, fmt.Sprintf("weight %d\n", weight-1), fmt.Sprintf("weight %d\n", weight))
-	return next, p.applyOps(next, plan.Operation{Kind: plan.OpServerWeight, Backend: "b", Server: "s", Weight: &weight})
+	return next, p.applyOps(next, runtimeops.Operation{Kind: runtimeops.OpServerWeight, Backend: "b", Server: "s", Weight: &weight})
 }
 
 // fillSlots changes the server until the next set reuses a slot, and returns the resulting output
@@ -166,7 +166,7 @@ func TestVerify_FindsModificationThatUpdateSkipped(t *testing.T) {
 	o, _ := p.manyHostsOutput(2)
 	o, weight := p.fillSlots(o)
 	next := o.edit(t, api.ConfigPath, fmt.Sprint("weight ", weight), "weight 0")
-	request := p.requestWithOps(next, plan.Operation{Kind: plan.OpServerWeight, Backend: "b", Server: "s", Weight: new(int64(0))})
+	request := p.requestWithOps(next, runtimeops.Operation{Kind: runtimeops.OpServerWeight, Backend: "b", Server: "s", Weight: new(int64(0))})
 	writeFile(t, filepath.Join(p.layout.Current(), "ssl/h1.pem"), p.newPEM())
 	if result, err := p.client.Apply(t.Context(), p.target, request); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
@@ -248,13 +248,13 @@ func TestInPlace_ComparesChangedBackends(t *testing.T) {
 		start[api.ConfigPath] += fmt.Sprintf("    server s%d 127.0.0.1:4\n", i)
 	}
 	next := start.edit(t, api.ConfigPath, "weight 0\n", "weight 1\n")
-	weight := func(backend string, weight int64) plan.Operation {
-		return plan.Operation{Kind: plan.OpServerWeight, Backend: backend, Server: "s", Weight: &weight}
+	weight := func(backend string, weight int64) runtimeops.Operation {
+		return runtimeops.Operation{Kind: runtimeops.OpServerWeight, Backend: backend, Server: "s", Weight: &weight}
 	}
 	for _, tc := range []struct {
 		name, command string
 		to            output
-		extra         []plan.Operation
+		extra         []runtimeops.Operation
 		want          api.Outcome
 		violation     string
 	}{
@@ -263,7 +263,7 @@ func TestInPlace_ComparesChangedBackends(t *testing.T) {
 		{name: "change without an operation", to: next.edit(t, api.ConfigPath, "127.0.0.1:2\n", "127.0.0.1:5\n"), want: api.OutcomeReload},
 		{name: "change in a listen section without an operation", to: next.edit(t, api.ConfigPath, "127.0.0.1:3\n", "127.0.0.1:5\n"), want: api.OutcomeReload},
 		{name: "new backend without an operation", to: next.edit(t, api.ConfigPath, "backend large\n", "backend new\nbackend large\n"), want: api.OutcomeReload},
-		{name: "operation without a change", to: next, extra: []plan.Operation{weight("other", 7)}, want: api.OutcomeReload},
+		{name: "operation without a change", to: next, extra: []runtimeops.Operation{weight("other", 7)}, want: api.OutcomeReload},
 		{name: "drift in another backend", command: "set server other/s state maint", to: next, want: api.OutcomeRuntime, violation: runtimeapi.ViolationServers},
 	} {
 		p.mustLoad(start)

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -25,7 +25,7 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 	p := newPod(t)
 	start := p.richOutput("start")
 	p.mustLoad(start)
-	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
+	set := runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
 	p.mustApplyInPlace(next, set)
 	before := p.stateWithoutOldWorkers()
@@ -36,7 +36,7 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 	p.restartHAProxy()
 	p.mustRun(next, "after a restart of HAProxy")
 	// A file-only update must preserve which plan the worker originally loaded.
-	p.mustApplyInPlace(start, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "two words"})
+	p.mustApplyInPlace(start, runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "two words"})
 	noted := start.with("note.txt", "x")
 	if result := p.apply(noted); result.Mode != api.OutcomeFileOnly || result.WorkerOpsPlanID != result.PlanID || result.RunningPlanID == result.PlanID {
 		t.Errorf("file-only update after an in-place update: %+v", result)
@@ -71,7 +71,7 @@ func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
 		value := fmt.Sprint(step)
 		next := current.with("maps/hosts.map", "k "+value+"\n")
 		doomed := p.startAgentProcess(step)
-		request := p.requestWithOps(next, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "k", Value: value})
+		request := p.requestWithOps(next, runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "k", Value: value})
 		writeFile(t, doomed.armed, "")
 		_, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
 		killed := doomed.wasKilled(t, err)
@@ -119,7 +119,7 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 	start := p.richOutput("start")
 	p.mustLoad(start)
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
-	request := p.requestWithOps(next, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"})
+	request := p.requestWithOps(next, runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"})
 	worker := p.state(true).HAProxy
 	restarted := false
 	p.agent.disk.Intercept(func(step string) error {
@@ -148,7 +148,7 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 	}
 	p.agent.disk.Intercept(nil)
 	p.mustRun(next, "after the worker was lost")
-	p.mustApplyInPlace(start, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "two words"})
+	p.mustApplyInPlace(start, runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "two words"})
 	p.checkNoLeftovers("afterwards")
 }
 
@@ -160,7 +160,7 @@ func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
 	start := p.richOutput("start")
 	p.mustLoad(start)
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
-	request := p.requestWithOps(next, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"})
+	request := p.requestWithOps(next, runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"})
 	must(t, os.Remove(filepath.Join(p.layout.Current(), "paths.lst")))
 	if result, err := p.client.Apply(t.Context(), p.target, p.withPatch(request)); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
@@ -179,12 +179,12 @@ func TestInPlace_FallbackRespectsReloadInterval(t *testing.T) {
 	p := newPod(t, func(p *pod) { p.reloadInterval = api.MaxReloadInterval })
 	start := p.richOutput("start")
 	p.mustLoad(start)
-	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
+	set := runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
 	p.mustApplyInPlace(next, set)
 	set.Value = "y"
 	last := start.edit(t, "maps/hosts.map", "two words", "y")
-	result := p.applyOps(last, set, plan.Operation{Kind: plan.OpMapDelete, Path: "maps/hosts.map", Key: "not-there"})
+	result := p.applyOps(last, set, runtimeops.Operation{Kind: runtimeops.OpMapDelete, Path: "maps/hosts.map", Key: "not-there"})
 	if result.Mode != api.OutcomeScheduled || len(result.OpResults) != 2 || result.ReloadPendingAt == nil {
 		t.Fatalf("apply outcome %s: %+v", result.Mode, result)
 	}

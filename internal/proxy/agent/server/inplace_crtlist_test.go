@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -71,6 +71,6 @@ func TestInPlace_RenewsCertificateFromList(t *testing.T) {
 	p.mustServeCertificate(port, next, "x.two.example", renewed)
 	p.mustServeCertificate(port, next, "no.two.example", "certs/default.example.pem")
 	next = next.certificateFor(p, "two.example")
-	p.mustApplyInPlace(next, plan.Operation{Kind: plan.OpCertReplace, Path: renewed})
+	p.mustApplyInPlace(next, runtimeops.Operation{Kind: runtimeops.OpCertReplace, Path: renewed})
 	p.mustServeCertificate(port, next, "two.example", renewed)
 }

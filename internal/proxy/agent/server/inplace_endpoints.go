@@ -9,14 +9,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 // runOps runs the operations of an in-place update in an order in which no route leads to an unprepared backend:
 // backends, endpoints, routes, removals. The operations do not mention streamed servers, so ops may be empty if a
 // backend only names another Service port.
 func (a *agent) runOps(
-	ctx context.Context, worker *runtimeapi.Client, staged *filestore.Set, ops []plan.Operation,
+	ctx context.Context, worker *runtimeapi.Client, staged *filestore.Set, ops []runtimeops.Operation,
 ) ([]api.OpResult, error) {
 	// before and after say which backends name a Service port, and so get their servers from the endpoint stream. They
 	// are equal if the configuration is unchanged, or if neither set has such a backend (both are then nil).
@@ -35,7 +35,7 @@ func (a *agent) runOps(
 
 	// 2. Give the backends their endpoints. Package streamed manages their servers from now on, so drop the operations
 	// and draining entries for those servers.
-	rest = slices.DeleteFunc(rest, func(op plan.Operation) bool { return after.Owns(op.Backend, op.Server) })
+	rest = slices.DeleteFunc(rest, func(op runtimeops.Operation) bool { return after.Owns(op.Backend, op.Server) })
 	maps.DeleteFunc(worker.Draining, func(name string, _ runtimeapi.DrainingObject) bool {
 		backend, server, _ := strings.Cut(name, "/")
 		return after.Owns(backend, server)
@@ -61,11 +61,11 @@ func (a *agent) runOps(
 
 // splitAtEndpoints returns the operations that must precede the endpoints, and the others. first has all additions of
 // backends, and the operations on certificates, CAs and crt-lists with which ops begins.
-func splitAtEndpoints(ops []plan.Operation) (first, rest []plan.Operation) {
+func splitAtEndpoints(ops []runtimeops.Operation) (first, rest []runtimeops.Operation) {
 	for _, op := range ops {
 		loadsFile := op.Backend == "" && !strings.HasPrefix(string(op.Kind), "map_")
 		isLeadingLoad := loadsFile && len(rest) == 0
-		if op.Kind == plan.OpBackendAdd || isLeadingLoad {
+		if op.Kind == runtimeops.OpBackendAdd || isLeadingLoad {
 			first = append(first, op)
 		} else {
 			rest = append(rest, op)

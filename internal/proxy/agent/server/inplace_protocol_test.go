@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -56,12 +56,12 @@ func startProtocolApp(t *testing.T, name string, ca *certificates.Authority, hos
 	return protocolApp{name, netip.MustParseAddrPort(app.Listener.Addr().String())}
 }
 
-func (a protocolApp) add() plan.Operation {
-	return plan.Operation{Kind: plan.OpServerAdd, Backend: "b", Server: a.name, Address: a.address.Addr().String(), Port: int64(a.address.Port())}
+func (a protocolApp) add() runtimeops.Operation {
+	return runtimeops.Operation{Kind: runtimeops.OpServerAdd, Backend: "b", Server: a.name, Address: a.address.Addr().String(), Port: int64(a.address.Port())}
 }
 
-func (a protocolApp) delete() plan.Operation {
-	return plan.Operation{Kind: plan.OpServerDelete, Backend: "b", Server: a.name}
+func (a protocolApp) delete() runtimeops.Operation {
+	return runtimeops.Operation{Kind: runtimeops.OpServerDelete, Backend: "b", Server: a.name}
 }
 
 // protocolOutput returns an output that sends all requests to the applications. Its global TLS
@@ -176,5 +176,5 @@ func TestInPlace_ChangesWeightBesideTLSBackend(t *testing.T) {
 	p := newPod(t)
 	start := p.protocolOutput("ssl verify none").edit(t, api.ConfigPath, "backend b\n    balance", "backend other\n"+s1Line+"backend b\n    balance")
 	p.mustLoad(start)
-	p.mustApplyInPlace(start.edit(t, api.ConfigPath, "weight 10", "weight 3"), plan.Operation{Kind: plan.OpServerWeight, Backend: "other", Server: "s1", Weight: new(int64(3))})
+	p.mustApplyInPlace(start.edit(t, api.ConfigPath, "weight 10", "weight 3"), runtimeops.Operation{Kind: runtimeops.OpServerWeight, Backend: "other", Server: "s1", Weight: new(int64(3))})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -119,7 +120,7 @@ func (p *pod) workerRows() (rows []plan.MapEntry) {
 	return rows
 }
 
-// This test mixes operations from plan.DiffOperations with reloads, restarts, kills, rejected outputs and
+// This test mixes operations from runtimeops.Diff with reloads, restarts, kills, rejected outputs and
 // manual changes. After each step, the worker's map rows must match the plan, and the worker must
 // have been replaced only if necessary.
 func TestInPlace_RandomSequence(t *testing.T) {
@@ -173,9 +174,9 @@ func TestInPlace_RandomSequence(t *testing.T) {
 			want = ""
 		}
 		if want != "" {
-			ops, ok := plan.DiffOperations(from, to)
+			ops, ok := runtimeops.Diff(from, to)
 			if ok != (want == api.OutcomeRuntime || drift != "") {
-				t.Fatalf("step %d: plan.DiffOperations succeeded = %t, want outcome %s", step, ok, want)
+				t.Fatalf("step %d: runtimeops.Diff succeeded = %t, want outcome %s", step, ok, want)
 			}
 			request := p.request(o)
 			request.Manifest.InPlaceOps = ok

@@ -7,7 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -104,14 +104,14 @@ func TestInPlace_Operations(t *testing.T) {
 	hosts := func(content string) func(output) output {
 		return func(o output) output { return o.with("maps/hosts.map", content) }
 	}
-	server := func(kind plan.OperationKind) plan.Operation {
-		return plan.Operation{Kind: kind, Backend: "b", Server: "s1"}
+	server := func(kind runtimeops.OperationKind) runtimeops.Operation {
+		return runtimeops.Operation{Kind: kind, Backend: "b", Server: "s1"}
 	}
-	address := server(plan.OpServerAddress)
-	weight := server(plan.OpServerWeight)
-	state := server(plan.OpServerState)
-	added := server(plan.OpServerAdd)
-	gone := server(plan.OpServerDelete)
+	address := server(runtimeops.OpServerAddress)
+	weight := server(runtimeops.OpServerWeight)
+	state := server(runtimeops.OpServerState)
+	added := server(runtimeops.OpServerAdd)
+	gone := server(runtimeops.OpServerDelete)
 	address.Address = "127.0.0.9"
 	address.Port = 99
 	weight.Weight = new(int64(0))
@@ -120,8 +120,8 @@ func TestInPlace_Operations(t *testing.T) {
 	added.Address = "::1"
 	added.Port = 3
 	added.Weight = new(int64(7))
-	row := func(kind plan.OperationKind, key, value string) plan.Operation {
-		return plan.Operation{Kind: kind, Path: "maps/hosts.map", Key: key, Value: value}
+	row := func(kind runtimeops.OperationKind, key, value string) runtimeops.Operation {
+		return runtimeops.Operation{Kind: kind, Path: "maps/hosts.map", Key: key, Value: value}
 	}
 	rows := "# hosts\n\na.example  one\nb.example two words \na.example again\n"
 	many := strings.Builder{}
@@ -131,21 +131,21 @@ func TestInPlace_Operations(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(output) output
-		ops    []plan.Operation
+		ops    []runtimeops.Operation
 	}{
-		{"change address", config("127.0.0.1:1 weight", "127.0.0.9:99 weight"), []plan.Operation{address}},
-		{"change weight", config("weight 10", "weight 0"), []plan.Operation{weight}},
-		{"leave maintenance", config(" disabled", ""), []plan.Operation{state}},
-		{"add server", config(s1Line, s1Line+"    server s3 [::1]:3 weight 7\n"), []plan.Operation{added}},
-		{"delete server", config(s1Line, ""), []plan.Operation{gone}},
+		{"change address", config("127.0.0.1:1 weight", "127.0.0.9:99 weight"), []runtimeops.Operation{address}},
+		{"change weight", config("weight 10", "weight 0"), []runtimeops.Operation{weight}},
+		{"leave maintenance", config(" disabled", ""), []runtimeops.Operation{state}},
+		{"add server", config(s1Line, s1Line+"    server s3 [::1]:3 weight 7\n"), []runtimeops.Operation{added}},
+		{"delete server", config(s1Line, ""), []runtimeops.Operation{gone}},
 		{"change only a comment", config(s1Line, "    # about s1\n"+s1Line), nil},
-		{"add row", hosts(rows + "c.example x y\n"), []plan.Operation{row(plan.OpMapAdd, "c.example", "x y")}},
-		{"add row without a value", hosts(rows + "c.example\n"), []plan.Operation{row(plan.OpMapAdd, "c.example", "")}},
-		{"change value", hosts(strings.Replace(rows, "two words", "3  4", 1)), []plan.Operation{row(plan.OpMapSet, "b.example", "3  4")}},
-		{"delete row", hosts(strings.Replace(rows, "b.example two words \n", "", 1)), []plan.Operation{row(plan.OpMapDelete, "b.example", "")}},
-		{"replace map", hosts(many.String()), []plan.Operation{{Kind: plan.OpMapReplace, Path: "maps/hosts.map"}}},
-		{"replace map with an empty one", hosts("# none\n"), []plan.Operation{{Kind: plan.OpMapReplace, Path: "maps/hosts.map"}}},
-		{"replace certificate", func(o output) output { return o.with("x.pem", string(certificate)+string(key)) }, []plan.Operation{{Kind: plan.OpCertReplace, Path: "x.pem"}}},
+		{"add row", hosts(rows + "c.example x y\n"), []runtimeops.Operation{row(runtimeops.OpMapAdd, "c.example", "x y")}},
+		{"add row without a value", hosts(rows + "c.example\n"), []runtimeops.Operation{row(runtimeops.OpMapAdd, "c.example", "")}},
+		{"change value", hosts(strings.Replace(rows, "two words", "3  4", 1)), []runtimeops.Operation{row(runtimeops.OpMapSet, "b.example", "3  4")}},
+		{"delete row", hosts(strings.Replace(rows, "b.example two words \n", "", 1)), []runtimeops.Operation{row(runtimeops.OpMapDelete, "b.example", "")}},
+		{"replace map", hosts(many.String()), []runtimeops.Operation{{Kind: runtimeops.OpMapReplace, Path: "maps/hosts.map"}}},
+		{"replace map with an empty one", hosts("# none\n"), []runtimeops.Operation{{Kind: runtimeops.OpMapReplace, Path: "maps/hosts.map"}}},
+		{"replace certificate", func(o output) output { return o.with("x.pem", string(certificate)+string(key)) }, []runtimeops.Operation{{Kind: runtimeops.OpCertReplace, Path: "x.pem"}}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -189,7 +189,7 @@ func TestInPlace_MapRowsWithSpecialCharacters(t *testing.T) {
 	for _, text := range []string{
 		";", `\`, `a\`, `\;`, `a;b`, "a#b", `"`, `'`, "größe", "日本", "a<<b", "@1", "$x", "%[x]", "{}", "!", "?", "~", "|&", "-i", strings.Repeat("k", 300), strings.Repeat("ü", 1500),
 	} {
-		op := plan.Operation{Kind: plan.OpMapAdd, Path: "maps/hosts.map", Key: text, Value: text}
+		op := runtimeops.Operation{Kind: runtimeops.OpMapAdd, Path: "maps/hosts.map", Key: text, Value: text}
 		current = current.with("maps/hosts.map", current["maps/hosts.map"]+text+" "+text+"\n")
 		p.mustApplyInPlace(current, op)
 		values := []string{text + " " + text, text + "\t;" + text, "# no comment", "<<"}
@@ -199,13 +199,13 @@ func TestInPlace_MapRowsWithSpecialCharacters(t *testing.T) {
 			}
 			before := current["maps/hosts.map"]
 			next := current.with("maps/hosts.map", strings.TrimSuffix(before, before[strings.LastIndex(before[:len(before)-1], "\n")+1:])+text+" "+value+"\n")
-			op.Kind = plan.OpMapSet
+			op.Kind = runtimeops.OpMapSet
 			op.Value = value
 			p.mustApplyInPlace(next, op)
 			current = next
 		}
 		rest := strings.TrimSuffix(current["maps/hosts.map"], text+" x\n")
-		op.Kind = plan.OpMapDelete
+		op.Kind = runtimeops.OpMapDelete
 		op.Value = ""
 		current = current.with("maps/hosts.map", rest)
 		p.mustApplyInPlace(current, op)
@@ -219,13 +219,13 @@ func TestInPlace_FallsBackToReload(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	start := p.richOutput("start")
-	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
+	set := runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
 	certificate, key := p.certs.Issue("next.example", nil)
 	renewed := start.with("x.pem", string(certificate)+string(key))
-	renew := plan.Operation{Kind: plan.OpCertReplace, Path: "x.pem"}
+	renew := runtimeops.Operation{Kind: runtimeops.OpCertReplace, Path: "x.pem"}
 	withDefaults := start.edit(t, api.ConfigPath, "    timeout connect 1s\n", "    timeout connect 1s\n    default-server check\n")
-	add := plan.Operation{Kind: plan.OpServerAdd, Backend: "b", Server: "s3", Address: "127.0.0.1", Port: 3}
+	add := runtimeops.Operation{Kind: runtimeops.OpServerAdd, Backend: "b", Server: "s3", Address: "127.0.0.1", Port: 3}
 	s3 := func(o output) output {
 		return o.edit(t, api.ConfigPath, s1Line, s1Line+"    server s3 127.0.0.1:3\n")
 	}
@@ -236,22 +236,22 @@ func TestInPlace_FallsBackToReload(t *testing.T) {
 		from      output
 		meanwhile func() // runs between reading the state and the apply
 		to        output
-		ops       []plan.Operation
+		ops       []runtimeops.Operation
 		tried     int // maximum number of operations attempted
 	}{
-		{"drift elsewhere in the same map", start, func() { p.runCLI("add map maps/hosts.map by-hand x") }, next, []plan.Operation{set}, 1},
-		{"drift that the agent already detected", start, func() { p.runCLI("set server b/s1 weight 3"); p.state(true) }, next, []plan.Operation{set}, 0},
-		{"server manually put into maintenance", start, func() { p.runCLI("set server b/s1 state maint") }, next, []plan.Operation{set}, 1},
-		{"server change without an operation", start, nil, next.edit(t, api.ConfigPath, "127.0.0.1:2 disabled", "127.0.0.1:5 disabled"), []plan.Operation{set}, 1},
+		{"drift elsewhere in the same map", start, func() { p.runCLI("add map maps/hosts.map by-hand x") }, next, []runtimeops.Operation{set}, 1},
+		{"drift that the agent already detected", start, func() { p.runCLI("set server b/s1 weight 3"); p.state(true) }, next, []runtimeops.Operation{set}, 0},
+		{"server manually put into maintenance", start, func() { p.runCLI("set server b/s1 state maint") }, next, []runtimeops.Operation{set}, 1},
+		{"server change without an operation", start, nil, next.edit(t, api.ConfigPath, "127.0.0.1:2 disabled", "127.0.0.1:5 disabled"), []runtimeops.Operation{set}, 1},
 		{"missing operations", start, nil, next, nil, 0},
-		{"rejected operation", start, nil, next, []plan.Operation{set, {Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "not-there", Value: "x"}, set}, 2},
-		{"unknown server", start, nil, next, []plan.Operation{{Kind: plan.OpServerWeight, Backend: "b", Server: "s9", Weight: new(int64(1))}}, 1},
-		{"server already exists", start, nil, s3(start), []plan.Operation{{Kind: plan.OpServerAdd, Backend: "b", Server: "s1", Address: "127.0.0.1", Port: 3}}, 1},
-		{"added server would miss default-server settings", withDefaults, nil, s3(withDefaults), []plan.Operation{add}, 1},
-		{"map loaded under two paths", secondName, nil, secondName.edit(t, "maps/hosts.map", "two words", "x"), []plan.Operation{set}, 1},
-		{"a map that is mentioned but not loaded", mentioned.with("a.map", "k v\n"), nil, mentioned.with("a.map", "k x\n"), []plan.Operation{{Kind: plan.OpMapSet, Path: "a.map", Key: "k", Value: "x"}}, 1},
-		{"another client's transaction", start, func() { p.runCLI("set ssl cert x.pem <<\n" + string(certificate) + string(key)) }, renewed, []plan.Operation{renew}, 1},
-		{"certificate with a companion file", start.with("x.pem.note", "a"), nil, renewed.with("x.pem.note", "a"), []plan.Operation{renew}, 1},
+		{"rejected operation", start, nil, next, []runtimeops.Operation{set, {Kind: runtimeops.OpMapSet, Path: "maps/hosts.map", Key: "not-there", Value: "x"}, set}, 2},
+		{"unknown server", start, nil, next, []runtimeops.Operation{{Kind: runtimeops.OpServerWeight, Backend: "b", Server: "s9", Weight: new(int64(1))}}, 1},
+		{"server already exists", start, nil, s3(start), []runtimeops.Operation{{Kind: runtimeops.OpServerAdd, Backend: "b", Server: "s1", Address: "127.0.0.1", Port: 3}}, 1},
+		{"added server would miss default-server settings", withDefaults, nil, s3(withDefaults), []runtimeops.Operation{add}, 1},
+		{"map loaded under two paths", secondName, nil, secondName.edit(t, "maps/hosts.map", "two words", "x"), []runtimeops.Operation{set}, 1},
+		{"a map that is mentioned but not loaded", mentioned.with("a.map", "k v\n"), nil, mentioned.with("a.map", "k x\n"), []runtimeops.Operation{{Kind: runtimeops.OpMapSet, Path: "a.map", Key: "k", Value: "x"}}, 1},
+		{"another client's transaction", start, func() { p.runCLI("set ssl cert x.pem <<\n" + string(certificate) + string(key)) }, renewed, []runtimeops.Operation{renew}, 1},
+		{"certificate with a companion file", start.with("x.pem.note", "a"), nil, renewed.with("x.pem.note", "a"), []runtimeops.Operation{renew}, 1},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

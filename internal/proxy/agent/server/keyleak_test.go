@@ -26,7 +26,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
@@ -199,7 +199,7 @@ func TestPrivateKeys_DoNotLeakInAnyFormat(t *testing.T) {
 			keys.add(string(other))
 			issued, _ := p.certs.IssueFor(signer, "x", nil)
 			certificate := string(issued)
-			replace := plan.Operation{Kind: plan.OpCertReplace, Path: "certs/one.example.pem"}
+			replace := runtimeops.Operation{Kind: runtimeops.OpCertReplace, Path: "certs/one.example.pem"}
 			// Depending on the format, these are applied in place, reloaded or rejected.
 			send(start.with("certs/one.example.pem", key+"\n\n"+certificate), replace)
 			send(start.with("certs/one.example.pem", certificate+key+string(other)), replace)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -23,8 +23,8 @@ func mapOutput(t *testing.T, p *pod, more, row string) output {
 		more+"    http-request return status 200 content-type text/plain lf-string \"%[path,map(m.map,none)]\"\n").with("m.map", "/ "+row+"\n")
 }
 
-func setRow(value string) plan.Operation {
-	return plan.Operation{Kind: plan.OpMapSet, Path: "m.map", Key: "/", Value: value}
+func setRow(value string) runtimeops.Operation {
+	return runtimeops.Operation{Kind: runtimeops.OpMapSet, Path: "m.map", Key: "/", Value: value}
 }
 
 // If some operations succeed and the fallback reload is rejected, their effects must be undone.
@@ -36,7 +36,7 @@ func TestRestore_UndoesOperationsOfRejectedOutput(t *testing.T) {
 	must(t, err)
 	defer held.Close()
 	rejected := mapOutput(t, p, fmt.Sprintf("    bind %s\n", held.Addr()), "new")
-	if result := p.applyOps(rejected, setRow("new"), plan.Operation{Kind: plan.OpServerWeight, Backend: "none", Server: "none", Weight: new(int64(1))}); result.OK {
+	if result := p.applyOps(rejected, setRow("new"), runtimeops.Operation{Kind: runtimeops.OpServerWeight, Backend: "none", Server: "none", Weight: new(int64(1))}); result.OK {
 		t.Fatalf("apply outcome %s", result.Mode)
 	}
 	eventually(t, "the previous map value", func() bool { return p.served() == "old" })
@@ -68,7 +68,7 @@ func TestRestore_UndoesOperationsOfScheduledOutput(t *testing.T) {
 			start := mapOutput(t, p, "", "old")
 			p.mustLoad(start)
 			p.waitForHandover()
-			result := p.applyOps(mapOutput(t, p, "", "new"), setRow("new"), plan.Operation{Kind: plan.OpMapDelete, Path: "m.map", Key: "absent"})
+			result := p.applyOps(mapOutput(t, p, "", "new"), setRow("new"), runtimeops.Operation{Kind: runtimeops.OpMapDelete, Path: "m.map", Key: "absent"})
 			if result.Mode != api.OutcomeScheduled || p.served() != "new" {
 				t.Fatalf("apply outcome %s, frontend serves %q", result.Mode, p.served())
 			}

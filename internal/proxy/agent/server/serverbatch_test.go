@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 func TestInPlace_ManyServersShareConnections(t *testing.T) {
@@ -17,7 +17,7 @@ func TestInPlace_ManyServersShareConnections(t *testing.T) {
 	socket, _ := p.openWebSocket() // keeps a0 draining until its name returns
 	work := p.countWork()
 	for _, generation := range []string{"b", "a", "b"} {
-		var ops []plan.Operation
+		var ops []runtimeops.Operation
 		var next []protocolApp
 		for i := range servers {
 			app := protocolApp{fmt.Sprint(generation, i), netip.MustParseAddrPort(fmt.Sprint("127.0.0.1:", 1+i))}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 // The state distinguishes three outputs, which are the same after a reload:
@@ -31,7 +31,7 @@ func (a *agent) publishState() {
 		APIVersion:         api.Version,
 		AgentVersion:       a.config.Version,
 		PlanSchemaVersion:  api.PlanSchemaVersion,
-		AgentOps:           plan.OperationKinds(),
+		AgentOps:           runtimeops.OperationKinds(),
 		PodName:            a.config.PodName,
 		PodUID:             a.config.PodUID,
 		TemplateUID:        j.TemplateUID,

@@ -9,8 +9,8 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // pruneInterval is at least the usual scrape interval, so that Prometheus sees the final values of a deleted route.
@@ -41,7 +41,7 @@ func (m *Metrics) SyncRoutes(files fs.FS) error {
 	routedOwners := map[owner]bool{{other, other, other}: true}
 	names, _ := fs.Glob(files, "maps/*") // The pattern is well-formed.
 	for _, name := range names {
-		if !plan.IsRouteMap(name) && name != rows.SettingsMap {
+		if !runtimeops.IsRouteMap(name) && name != rows.SettingsMap {
 			continue
 		}
 

@@ -1,16 +1,18 @@
-package plan
+package runtimeops
 
 import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-func TestDiffOperations_CRTLists(t *testing.T) {
+func TestDiff_CRTLists(t *testing.T) {
 	const list = "certificates.txt"
 	add := func(path string) func(*planSpec) {
-		return func(s *planSpec) { s.files[path] = File{Kind: FileCert} }
+		return func(s *planSpec) { s.files[path] = plan.File{Kind: plan.FileCert} }
 	}
 	remove := func(path string) func(*planSpec) { return func(s *planSpec) { delete(s.files, path) } }
 	editList := setContent(list, "two")
@@ -37,12 +39,12 @@ func TestDiffOperations_CRTLists(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			before := baseSpec()
 			after := baseSpec()
-			before.files[list] = File{Kind: FileGeneral, ReloadOnChange: true, Digest: "one"}
+			before.files[list] = plan.File{Kind: plan.FileGeneral, ReloadOnChange: true, Digest: "one"}
 			after.files[list] = before.files[list]
 			for _, change := range tc.changes {
 				change(&after)
 			}
-			ops, ok := DiffOperations(before.plan(t), after.plan(t), list)
+			ops, ok := Diff(before.plan(t), after.plan(t), list)
 			if diff := cmp.Diff(tc.want, ops); diff != "" || ok != (tc.want != nil) {
 				t.Errorf("applicable without a reload: %t, operations (-want +got):\n%s", ok, diff)
 			}
@@ -51,16 +53,16 @@ func TestDiffOperations_CRTLists(t *testing.T) {
 }
 
 // Endpoints are streamed to a backend for as long as it exists, and each new server needs the backend's CA.
-func TestDiffOperations_BackendCAOutlivesItsBackend(t *testing.T) {
-	const oldCA, newCA = BackendCAPrefix + "1.crt", BackendCAPrefix + "2.crt"
+func TestDiff_BackendCAOutlivesItsBackend(t *testing.T) {
+	const oldCA, newCA = plan.BackendCAPrefix + "1.crt", plan.BackendCAPrefix + "2.crt"
 	before := baseSpec()
-	before.files[oldCA] = File{Kind: FileCA}
+	before.files[oldCA] = plan.File{Kind: plan.FileCA}
 	after := baseSpec()
-	after.files[newCA] = File{Kind: FileCA}
+	after.files[newCA] = plan.File{Kind: plan.FileCA}
 	after.backends["next"] = after.backends["app"]
 	delete(after.backends, "app")
 
-	ops, ok := DiffOperations(before.plan(t), after.plan(t))
+	ops, ok := Diff(before.plan(t), after.plan(t))
 	if !ok {
 		t.Fatal("the change needs a reload")
 	}

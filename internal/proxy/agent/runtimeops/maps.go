@@ -1,4 +1,4 @@
-package plan
+package runtimeops
 
 import (
 	"cmp"
@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 const (
@@ -105,17 +107,17 @@ func (d *differ) diffMaps() bool {
 }
 
 // withAdditions returns the entries of a map after some OpMapAdd operations.
-func withAdditions(entries []MapEntry, file string, additions []Operation) []MapEntry {
+func withAdditions(entries []plan.MapEntry, file string, additions []Operation) []plan.MapEntry {
 	entries = slices.Clip(entries)
 	for _, op := range additions {
 		if op.Path == file {
-			entries = append(entries, MapEntry{Key: op.Key, Value: op.Value})
+			entries = append(entries, plan.MapEntry{Key: op.Key, Value: op.Value})
 		}
 	}
 	return entries
 }
 
-func isSubsequence(part, whole []MapEntry) bool {
+func isSubsequence(part, whole []plan.MapEntry) bool {
 	for _, row := range whole {
 		if len(part) > 0 && part[0] == row {
 			part = part[1:]
@@ -124,9 +126,9 @@ func isSubsequence(part, whole []MapEntry) bool {
 	return len(part) == 0
 }
 
-func losesKeys(before, after []MapEntry) bool {
+func losesKeys(before, after []plan.MapEntry) bool {
 	kept := keysOf(after)
-	return slices.ContainsFunc(before, func(row MapEntry) bool { return !kept[row.Key] })
+	return slices.ContainsFunc(before, func(row plan.MapEntry) bool { return !kept[row.Key] })
 }
 
 // mapUpdate returns the operations that produce exactly the new entries in the new order. After each operation, every
@@ -134,7 +136,7 @@ func losesKeys(before, after []MapEntry) bool {
 //
 // Short entries are appended with OpMapAdd, and a single one is removed or changed with OpMapDelete or OpMapSet.
 // Any other change is one OpMapReplace.
-func mapUpdate(file string, before, after []MapEntry) []Operation {
+func mapUpdate(file string, before, after []plan.MapEntry) []Operation {
 	replace := []Operation{{Kind: OpMapReplace, Path: file}}
 	onlyAppends := len(after) >= len(before) && slices.Equal(before, after[:len(before)])
 	if !onlyAppends {
@@ -165,12 +167,12 @@ func mapUpdate(file string, before, after []MapEntry) []Operation {
 //
 // A plan does not show how a map is matched. HAProxy prefers a later entry only if it is a longer prefix or a smaller
 // network, so both are ruled out.
-func canAppendOneByOne(file string, added []MapEntry) bool {
+func canAppendOneByOne(file string, added []plan.MapEntry) bool {
 	if len(added) > maxAppends || !slices.Contains(appendableMaps, path.Base(file)) {
 		return false
 	}
 	for i, row := range added {
-		extendsEarlierKey := slices.ContainsFunc(added[:i], func(earlier MapEntry) bool { return strings.HasPrefix(row.Key, earlier.Key) })
+		extendsEarlierKey := slices.ContainsFunc(added[:i], func(earlier plan.MapEntry) bool { return strings.HasPrefix(row.Key, earlier.Key) })
 		if extendsEarlierKey || networkKey.MatchString(row.Key) {
 			return false
 		}
@@ -184,7 +186,7 @@ func fitsCommand(op Operation) bool {
 
 // entryUpdate returns the OpMapDelete or OpMapSet that turns before into after. ok is false if there is none.
 // after must not start with all of before.
-func entryUpdate(file string, before, after []MapEntry) (op Operation, ok bool) {
+func entryUpdate(file string, before, after []plan.MapEntry) (op Operation, ok bool) {
 	at := 0 // the first difference
 	for at < len(before) && at < len(after) && before[at] == after[at] {
 		at++
@@ -192,7 +194,7 @@ func entryUpdate(file string, before, after []MapEntry) (op Operation, ok bool) 
 
 	key := before[at].Key
 	following := before[at+1:]
-	hasKey := func(row MapEntry) bool { return row.Key == key }
+	hasKey := func(row plan.MapEntry) bool { return row.Key == key }
 	if slices.ContainsFunc(before[:at], hasKey) || slices.ContainsFunc(following, hasKey) {
 		return Operation{}, false // set and delete would affect all entries with the key
 	}

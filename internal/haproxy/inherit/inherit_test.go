@@ -1,8 +1,10 @@
-package plan
+package inherit
 
 import (
 	"slices"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // validDraft returns a draft that HAProxy accepts.
@@ -47,7 +49,7 @@ func TestIsTextMap_IgnoresTenantsText(t *testing.T) {
 	}
 }
 
-func TestInheritsValidation(t *testing.T) {
+func TestValidation(t *testing.T) {
 	web := func(d *draft) *draftBackend { return &d.blocks[0].backends[0] }
 	add := func(change func(b *draftBackend)) func(d *draft) {
 		return func(d *draft) {
@@ -104,33 +106,33 @@ func TestInheritsValidation(t *testing.T) {
 			next := validDraft()
 			tc.change(&next)
 			after := next.output()
-			if got := InheritsValidation(before.plan, before.text, after.plan, after.text); got != tc.want {
+			if got := Validation(before.plan, before.text, after.plan, after.text); got != tc.want {
 				t.Errorf("inherits validation: %t, want %t for\n%s", got, tc.want, after.text)
 			}
 		})
 	}
 }
 
-func TestInheritsValidation_RequiresEqualNonMapFiles(t *testing.T) {
-	for _, kind := range []string{FileCert, FileCA, FileCRTList, FileGeneral} {
+func TestValidation_RequiresEqualNonMapFiles(t *testing.T) {
+	for _, kind := range []string{plan.FileCert, plan.FileCA, plan.FileCRTList, plan.FileGeneral} {
 		before := validDraft().output()
 		after := validDraft().output()
-		before.plan.Files = append(before.plan.Files, File{Path: "a", Kind: kind, Digest: "1", Size: 1})
-		if InheritsValidation(before.plan, before.text, after.plan, after.text) || InheritsValidation(after.plan, after.text, before.plan, before.text) {
+		before.plan.Files = append(before.plan.Files, plan.File{Path: "a", Kind: kind, Digest: "1", Size: 1})
+		if Validation(before.plan, before.text, after.plan, after.text) || Validation(after.plan, after.text, before.plan, before.text) {
 			t.Errorf("validation is inherited although a %s file was added or removed", kind)
 		}
-		after.plan.Files = append(after.plan.Files, File{Path: "a", Kind: kind, Digest: "1", Size: 1})
-		if !InheritsValidation(before.plan, before.text, after.plan, after.text) {
+		after.plan.Files = append(after.plan.Files, plan.File{Path: "a", Kind: kind, Digest: "1", Size: 1})
+		if !Validation(before.plan, before.text, after.plan, after.text) {
 			t.Errorf("validation is not inherited although the %s file is unchanged", kind)
 		}
 		after.plan.Files[len(after.plan.Files)-1].Digest = "2"
-		if InheritsValidation(before.plan, before.text, after.plan, after.text) {
+		if Validation(before.plan, before.text, after.plan, after.text) {
 			t.Errorf("validation is inherited although a %s file changed", kind)
 		}
 	}
 }
 
-func TestInheritsValidation_RequiresPlanToMatchText(t *testing.T) {
+func TestValidation_RequiresPlanToMatchText(t *testing.T) {
 	before := validDraft().output()
 	other := *before.plan
 	other.SchemaVersion++
@@ -149,7 +151,7 @@ func TestInheritsValidation_RequiresPlanToMatchText(t *testing.T) {
 		"text after the last section":    {plan: before.plan, text: append(slices.Clone(before.text), "nonsense\n"...)},
 		"text shorter than the sections": {plan: before.plan, text: before.text[:len(before.text)-1]},
 	} {
-		if InheritsValidation(before.plan, before.text, next.plan, next.text) || InheritsValidation(next.plan, next.text, before.plan, before.text) {
+		if Validation(before.plan, before.text, next.plan, next.text) || Validation(next.plan, next.text, before.plan, before.text) {
 			t.Errorf("validation is inherited despite %s", name)
 		}
 	}

@@ -1,14 +1,16 @@
-package plan
+package inherit
 
 import (
 	"bytes"
 	"maps"
-	"path"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// InheritsValidation reports whether HAProxy is certain to accept the next output, given that it
+// Validation reports whether HAProxy is certain to accept the next output, given that it
 // accepted an earlier one. False only means that the next output must be validated with HAProxy.
 //
 // The outputs may differ only in:
@@ -27,8 +29,8 @@ import (
 //
 // acceptedText and nextText are the configurations that the plans describe. The function compares
 // this text instead of the backend records, because the text is what HAProxy reads. See
-// DiffOperations for the separate question of whether a change needs a reload.
-func InheritsValidation(accepted *Plan, acceptedText []byte, next *Plan, nextText []byte) bool {
+// package runtimeops for the separate question of whether a change needs a reload.
+func Validation(accepted *plan.Plan, acceptedText []byte, next *plan.Plan, nextText []byte) bool {
 	before, ok := newLayout(accepted, acceptedText)
 	if !ok {
 		return false
@@ -44,19 +46,19 @@ func InheritsValidation(accepted *Plan, acceptedText []byte, next *Plan, nextTex
 
 // inheritsFiles reports whether the auxiliary files are identical, except for maps that are only
 // looked up as text. It relies on equal sets of files being listed in the same order.
-func inheritsFiles(accepted, next []File, text []byte) bool {
-	return slices.EqualFunc(accepted, next, func(before, after File) bool {
+func inheritsFiles(accepted, next []plan.File, text []byte) bool {
+	return slices.EqualFunc(accepted, next, func(before, after plan.File) bool {
 		sameRecord := before.Digest == after.Digest && before.Seal == after.Seal && before.Size == after.Size
 		identifiesContent := after.Digest != "" || after.Seal != ""
 		switch {
 		case before.Path != after.Path || before.Kind != after.Kind:
 			return false
-		case after.Kind == FileConfig, after.Path == OutcomesPath:
+		case after.Kind == plan.FileConfig, after.Path == plan.OutcomesPath:
 			return true
 		case sameRecord && identifiesContent:
 			return true
 		}
-		return after.Kind == FileMap && isTextMap(text, after.Path)
+		return after.Kind == plan.FileMap && isTextMap(text, after.Path)
 	})
 }
 
@@ -64,34 +66,9 @@ func inheritsFiles(accepted, next []File, text []byte) bool {
 // others parse keys or values and can reject a file.
 var textConverters = []string{"map", "map_str", "map_beg", "map_sub", "map_dir", "map_dom", "map_end"}
 
-// isTextMap reports whether the configuration uses a map file, and only as the argument of a text
-// converter, as in "path,map_beg(maps/a.map)". Any other mention in FileArguments, for example in an ACL, makes it return false.
+// isTextMap reports whether the configuration uses a map file, and only with textConverters.
 func isTextMap(text []byte, file string) bool {
-	dir, base := path.Split(file)
-	used := false
-	for from := 0; ; {
-		at := bytes.Index(text[from:], []byte(base))
-		if at < 0 {
-			return used
-		}
-
-		at += from
-		from = at + len(base)
-		lineStart := bytes.LastIndexByte(text[:at], '\n') + 1
-		line, _, _ := bytes.Cut(text[lineStart:], []byte("\n"))
-		if bytes.HasPrefix(trim(line), commentPrefix) || !mayNameFile(strings.Fields(string(line)), base) {
-			continue
-		}
-
-		before, ok := bytes.CutSuffix(text[lineStart:at], []byte("("+dir))
-		converter := before[bytes.LastIndexFunc(before, func(r rune) bool { return !isNameRune(r) })+1:]
-		endsArgument := from < len(text) && (text[from] == ')' || text[from] == ',')
-		if !ok || !endsArgument || !slices.Contains(textConverters, string(converter)) {
-			return false
-		}
-
-		used = true
-	}
+	return syntax.UsesMapOnlyWith(string(text), file, textConverters)
 }
 
 // inheritsBackends compares the backends of two configurations whose remaining text is equal.
@@ -281,7 +258,7 @@ func (c changedBackends) referencedBy(l *layout) bool {
 // foundIn reports whether text contains a reference to a changed backend or its servers.
 func (c changedBackends) foundIn(text []byte) bool {
 	for len(text) > 0 {
-		end := bytes.IndexFunc(text, func(r rune) bool { return !isNameRune(r) })
+		end := bytes.IndexFunc(text, func(r rune) bool { return !syntax.IsNameRune(r) })
 		if end < 0 {
 			end = len(text)
 		}

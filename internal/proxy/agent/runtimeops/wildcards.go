@@ -1,12 +1,14 @@
-package plan
+package runtimeops
 
 import (
 	"cmp"
 	"maps"
-	"math"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // maxWildcardSteps limits each result of wildcardSteps, because every operation takes a command.
@@ -25,8 +27,8 @@ func (d *differ) wildcardSteps() (additions, deletions []Operation) {
 	}
 
 	hostsFile := files[len(files)-1]
-	before := keysOf(d.from.Maps[hostsFile].Entries)
-	after := keysOf(d.to.Maps[hostsFile].Entries)
+	before := hostsOf(d.from.Maps[hostsFile])
+	after := hostsOf(d.to.Maps[hostsFile])
 	isNew := func(host string) bool { return after[host] && !before[host] }
 	isOldWildcard := func(host string) bool { return isWildcard(host) && before[host] }
 	isKeptWildcard := func(host string) bool { return isOldWildcard(host) && after[host] }
@@ -50,7 +52,9 @@ func (d *differ) addHosts(files []string, selects func(host string) bool) (ops [
 	for _, file := range files {
 		entries := entriesOf(selects, d.to.Maps[file])
 		if path.Base(file) == hostsMap {
-			slices.SortStableFunc(entries, func(a, b MapEntry) int { return cmp.Compare(specificity(b.Key), specificity(a.Key)) })
+			slices.SortStableFunc(entries, func(a, b plan.MapEntry) int {
+				return cmp.Compare(rows.Specificity(hostOf(b.Key)), rows.Specificity(hostOf(a.Key)))
+			})
 		}
 
 		for _, row := range entries {
@@ -65,7 +69,7 @@ func (d *differ) deleteOldPaths(files []string, selects func(host string) bool) 
 	for _, file := range files {
 		entries := entriesOf(selects, d.from.Maps[file])
 		if path.Base(file) == prefixMap {
-			slices.SortStableFunc(entries, func(a, b MapEntry) int { return cmp.Compare(len(b.Key), len(a.Key)) })
+			slices.SortStableFunc(entries, func(a, b plan.MapEntry) int { return cmp.Compare(len(b.Key), len(a.Key)) })
 		}
 
 		settled := keysOf(entriesOf(selects, d.to.Maps[file]))
@@ -105,36 +109,25 @@ func withinLimits(ops []Operation) []Operation {
 // isKeyedByHost reports whether the keys of a map start with a key of hostsMap.
 func isKeyedByHost(file string) bool { return IsRouteMap(file) && path.Base(file) != tablesMap }
 
-var unquoteHost = strings.NewReplacer(`\x2a`, "*", `\`, "")
-
-// hostOf returns the host in a key such as shop.example, shop.example/cart or (?s)^shop\.example\|/cart.
 func hostOf(key string) string {
-	if expression, ok := strings.CutPrefix(strings.TrimPrefix(key, "(?i)"), "(?s)^"); ok {
-		host, _, _ := strings.Cut(expression, `\|`)
-		return unquoteHost.Replace(host)
+	site, _ := rows.SplitKey(key)
+	return site
+}
+
+// hostsOf returns the hosts that have an entry of their own in hostsMap, and not only entries for ACME challenges.
+func hostsOf(m plan.Map) map[string]bool {
+	hosts := make(map[string]bool, len(m.Entries))
+	for _, row := range m.Entries {
+		if site, challenge := rows.SplitKey(row.Key); challenge == "" {
+			hosts[site] = true
+		}
 	}
-
-	host, _, _ := strings.Cut(key, "/")
-	return host
+	return hosts
 }
 
-// isWildcard is true for *, for *.shop.example, and for a Gateway's wildcard, which is written as :example.shop.
-func isWildcard(host string) bool {
-	return strings.HasPrefix(host, "*") || strings.HasPrefix(host, ":")
-}
+func isWildcard(host string) bool { return strings.HasPrefix(host, "*") }
 
-// specificity is higher for the key of hostsMap that wins if two match a request.
-func specificity(host string) int {
-	switch {
-	case !isWildcard(host):
-		return math.MaxInt
-	case strings.HasPrefix(host, "*."):
-		return math.MaxInt - 1
-	}
-	return len(host)
-}
-
-func entriesOf(selects func(host string) bool, m Map) (entries []MapEntry) {
+func entriesOf(selects func(host string) bool, m plan.Map) (entries []plan.MapEntry) {
 	for _, row := range m.Entries {
 		if selects(hostOf(row.Key)) {
 			entries = append(entries, row)
@@ -143,7 +136,7 @@ func entriesOf(selects func(host string) bool, m Map) (entries []MapEntry) {
 	return entries
 }
 
-func keysOf(entries []MapEntry) map[string]bool {
+func keysOf(entries []plan.MapEntry) map[string]bool {
 	keys := make(map[string]bool, len(entries))
 	for _, row := range entries {
 		keys[row.Key] = true

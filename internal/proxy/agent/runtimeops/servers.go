@@ -1,4 +1,4 @@
-package plan
+package runtimeops
 
 import (
 	"cmp"
@@ -7,7 +7,8 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // diffBackends adds the operations for new and changed backends. It runs before diffMaps, so that
@@ -64,18 +65,18 @@ func (d *differ) removeBackends() bool {
 
 // isProfileOnly reports whether a backend consists only of servers, their protocol keywords and a
 // profile. Only such backends can be created at runtime. They also inherit the profile's rules.
-func (d *differ) isProfileOnly(b Backend) bool {
+func (d *differ) isProfileOnly(b plan.Backend) bool {
 	if _, hasProfile := d.to.Profiles[b.Profile]; !hasProfile {
 		return false
 	}
 	setsBalancing := b.Balance != "" || b.HashType != ""
-	hasOtherSettings := b.BodyDigest != LinesDigest(nil) || b.Mode != "" || b.GUID != ""
+	hasOtherSettings := b.BodyDigest != plan.LinesDigest(nil) || b.Mode != "" || b.GUID != ""
 	return hasDynamicServers(b) && !setsBalancing && !hasOtherSettings
 }
 
 // onlyServersDiffer reports whether two records of a backend whose text changed differ only in
 // servers and comments.
-func onlyServersDiffer(before, after Backend) bool {
+func onlyServersDiffer(before, after plan.Backend) bool {
 	sameIdentity := before.Name == after.Name && before.Profile == after.Profile && before.GUID == after.GUID
 	sameBalancing := before.Balance == after.Balance && before.HashType == after.HashType
 	sameSettings := before.Mode == after.Mode && before.BodyDigest == after.BodyDigest &&
@@ -89,13 +90,13 @@ func onlyServersDiffer(before, after Backend) bool {
 	return before.CommentsDigest != after.CommentsDigest || !reflect.DeepEqual(before.Servers, after.Servers)
 }
 
-func sameKeywords(a, b []Keyword) bool {
-	return slices.EqualFunc(a, b, func(a, b Keyword) bool { return a.Name == b.Name && slices.Equal(a.Args, b.Args) })
+func sameKeywords(a, b []plan.Keyword) bool {
+	return slices.EqualFunc(a, b, func(a, b plan.Keyword) bool { return a.Name == b.Name && slices.Equal(a.Args, b.Args) })
 }
 
 // diffServers adds the operations for the servers of one backend. Additions come first and
 // deletions last, so that capacity does not drop in between.
-func (d *differ) diffServers(before, after Backend) bool {
+func (d *differ) diffServers(before, after plan.Backend) bool {
 	beforeByName := byName(before.Servers)
 	afterByName := byName(after.Servers)
 	hasDuplicateNames := len(beforeByName) != len(before.Servers) || len(afterByName) != len(after.Servers)
@@ -142,18 +143,18 @@ func (d *differ) diffServers(before, after Backend) bool {
 // hasDynamicServers reports whether servers can be added to and deleted from a backend at runtime. Backend.Shape is
 // not enough, because it is "structural" for every backend with a default-server line. That rule cannot be relaxed,
 // because the shape is part of the stored format.
-func hasDynamicServers(b Backend) bool {
+func hasDynamicServers(b plan.Backend) bool {
 	if len(b.DefaultServer) == 0 {
-		return b.Shape == ShapeDynamic
+		return b.Shape == plan.ShapeDynamic
 	}
 	keywords := b.DefaultServer
 	b.DefaultServer = nil
 	shape, _ := b.ComputeShape()
-	return shape == ShapeDynamic && AreProtocolKeywords(FormatKeywords(keywords))
+	return shape == plan.ShapeDynamic && plan.AreProtocolKeywords(plan.FormatKeywords(keywords))
 }
 
-func byName(servers []Server) map[string]Server {
-	found := make(map[string]Server, len(servers))
+func byName(servers []plan.Server) map[string]plan.Server {
+	found := make(map[string]plan.Server, len(servers))
 	for _, s := range servers {
 		found[s.Name] = s
 	}
@@ -162,8 +163,8 @@ func byName(servers []Server) map[string]Server {
 
 // sameOrder reports whether the servers that are in both lists have the same relative order. The
 // order matters for balancing algorithms such as first and hashing.
-func sameOrder(before, after []Server, beforeByName, afterByName map[string]Server) bool {
-	kept := func(servers []Server, others map[string]Server) (names []string) {
+func sameOrder(before, after []plan.Server, beforeByName, afterByName map[string]plan.Server) bool {
+	kept := func(servers []plan.Server, others map[string]plan.Server) (names []string) {
 		for _, s := range servers {
 			if _, ok := others[s.Name]; ok {
 				names = append(names, s.Name)
@@ -176,7 +177,7 @@ func sameOrder(before, after []Server, beforeByName, afterByName map[string]Serv
 
 // changeServer returns the operations that update an existing server, or false if it needs a
 // reload.
-func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
+func changeServer(backend plan.Backend, before, after plan.Server) ([]Operation, bool) {
 	if before.GUID != after.GUID || before.Template != after.Template || !sameKeywords(before.Extra, after.Extra) {
 		return nil, false
 	}
@@ -197,7 +198,7 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 	}
 	if !reflect.DeepEqual(before.Weight, after.Weight) {
 		mayInheritWeight := after.Weight == nil && len(backend.DefaultServer) > 0
-		if !isDynamicBalance(backend.Balance) || mayInheritWeight {
+		if !plan.IsDynamicBalance(backend.Balance) || mayInheritWeight {
 			return nil, false
 		}
 
@@ -211,23 +212,15 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 		return nil, true
 	}
 
-	defaultsAreSafe := areRuntimeSafe(backend.DefaultServer) || AreProtocolKeywords(FormatKeywords(backend.DefaultServer))
+	defaultsAreSafe := areRuntimeSafe(backend.DefaultServer) || plan.AreProtocolKeywords(plan.FormatKeywords(backend.DefaultServer))
 	return ops, defaultsAreSafe && areRuntimeSafe(after.Extra)
 }
 
 // hasLiteralAddress reports whether a server has a literal IP address without a zone, and a valid port.
-func hasLiteralAddress(s Server) bool {
+func hasLiteralAddress(s plan.Server) bool {
 	address, err := netip.ParseAddr(s.Address)
 	hasValidPort := s.Port > 0 && s.Port <= 65535
 	return err == nil && address.Zone() == "" && hasValidPort
-}
-
-// isDynamicBalance reports whether the balancing algorithm allows weight changes at runtime. An
-// empty value may inherit a static algorithm from a defaults section, in which case HAProxy
-// rejects the operation.
-func isDynamicBalance(balance string) bool {
-	algorithm, _, _ := strings.Cut(balance, " ")
-	return slices.Contains([]string{"", "roundrobin", "leastconn", "random"}, algorithm) || strings.HasPrefix(algorithm, "random(")
 }
 
 // runtimeSafeKeywords are the server keywords that do not prevent changing a server at runtime.
@@ -235,7 +228,7 @@ var runtimeSafeKeywords = []string{"check", "inter", "fastinter", "downinter", "
 
 var numberPattern = regexp.MustCompile(`^[0-9]+(us|ms|s|m|h|d)?$`)
 
-func areRuntimeSafe(keywords []Keyword) bool {
+func areRuntimeSafe(keywords []plan.Keyword) bool {
 	for _, k := range keywords {
 		for _, word := range append([]string{k.Name}, k.Args...) {
 			if !IsRuntimeSafeKeyword(word) {

@@ -1,4 +1,4 @@
-package plan
+package inherit
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -25,7 +26,7 @@ var (
 // This test applies random changes to an output, step by step. HAProxy must accept every change
 // that inherits validation. A quarter of the other changes are also run through HAProxy and kept
 // if valid, so that the outputs grow more unusual over time.
-func TestInheritsValidation_AgreesWithHAProxy(t *testing.T) {
+func TestValidation_AgreesWithHAProxy(t *testing.T) {
 	binary := requires.HAProxy(t)
 	dir := t.TempDir()
 	if rejection := runHAProxyCheck(t, binary, dir, validDraft()); rejection != "" {
@@ -43,7 +44,7 @@ func TestInheritsValidation_AgreesWithHAProxy(t *testing.T) {
 			if bytes.Equal(before.text, after.text) && slices.Equal(before.plan.Files, after.plan.Files) {
 				continue
 			}
-			if !InheritsValidation(before.plan, before.text, after.plan, after.text) {
+			if !Validation(before.plan, before.text, after.plan, after.text) {
 				others++
 				if random.IntN(4) == 0 && runHAProxyCheck(t, binary, dir, next) == "" {
 					accepted = next
@@ -68,7 +69,7 @@ func TestInheritsValidation_AgreesWithHAProxy(t *testing.T) {
 func runHAProxyCheck(t *testing.T, binary, dir string, d draft) string {
 	t.Helper()
 	o := d.output()
-	files := map[string]string{ConfigPath: string(o.text)}
+	files := map[string]string{plan.ConfigPath: string(o.text)}
 	for path, rows := range d.files {
 		files[path] = strings.Join(rows, "\n") + "\n"
 	}
@@ -78,7 +79,7 @@ func runHAProxyCheck(t *testing.T, binary, dir string, d draft) string {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), binary, "-c", "-dr", "-f", filepath.Join(dir, ConfigPath))
+	cmd := exec.CommandContext(t.Context(), binary, "-c", "-dr", "-f", filepath.Join(dir, plan.ConfigPath))
 	cmd.Dir = "/"
 	output, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
@@ -114,31 +115,31 @@ type draftBackend struct {
 type draftServer struct{ name, address, weight, keywords string }
 
 type draftOutput struct {
-	plan *Plan
+	plan *plan.Plan
 	text []byte
 }
 
 func (d draft) output() draftOutput {
-	o := draftOutput{plan: &Plan{SchemaVersion: SchemaVersion}}
+	o := draftOutput{plan: &plan.Plan{SchemaVersion: plan.SchemaVersion}}
 	add := func(kind, name, text string) {
 		if text != "" {
-			o.plan.Sections = append(o.plan.Sections, Section{Kind: kind, Name: name, Length: int64(len(text))})
+			o.plan.Sections = append(o.plan.Sections, plan.Section{Kind: kind, Name: name, Length: int64(len(text))})
 			o.text = append(o.text, text...)
 		}
 	}
 	for _, p := range d.blocks {
-		add(SectionCore, "", strings.Join(p.core, "\n")+"\n")
+		add(plan.SectionCore, "", strings.Join(p.core, "\n")+"\n")
 		for _, b := range p.backends {
 			lines := append([]string{"backend " + b.name + b.header}, b.settings...)
 			for _, s := range b.servers {
 				lines = append(lines, "server "+s.name+" "+s.address+s.weight+s.keywords)
 			}
-			add(SectionBackend, b.name, strings.Join(lines, "\n  ")+"\n")
+			add(plan.SectionBackend, b.name, strings.Join(lines, "\n  ")+"\n")
 		}
 	}
 	for _, path := range []string{"maps/beg.map", "maps/int.map", "maps/str.map", "maps/two.map"} {
 		content := []byte(strings.Join(d.files[path], "\n"))
-		o.plan.Files = append(o.plan.Files, File{Path: path, Kind: FileMap, Digest: Digest(content), Size: int64(len(content))})
+		o.plan.Files = append(o.plan.Files, plan.File{Path: path, Kind: plan.FileMap, Digest: plan.Digest(content), Size: int64(len(content))})
 	}
 	return o
 }

@@ -1,4 +1,4 @@
-package plan
+package inherit
 
 import (
 	"bytes"
@@ -6,9 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// This file parses just enough of a configuration for InheritsValidation, which decides whether "haproxy -c" can be skipped.
+// This file parses just enough of a configuration for Validation, which decides whether "haproxy -c" can be skipped.
 //
 // The parser gives up on anything that it does not fully understand, because the two mistakes differ in cost. Giving
 // up needlessly costs one run of HAProxy. Accepting too much lets an invalid output pass as valid, and reach the pods.
@@ -31,8 +34,8 @@ var commentPrefix = []byte("#")
 
 // newLayout splits text along the plan's sections. It fails if the sections do not cover the text
 // in whole lines. It also fails on NUL bytes, which HAProxy rejects even in comments.
-func newLayout(p *Plan, text []byte) (*layout, bool) {
-	if !hasCurrentSchema(p) || bytes.IndexByte(text, 0) >= 0 {
+func newLayout(p *plan.Plan, text []byte) (*layout, bool) {
+	if !p.HasCurrentSchema() || bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}
 
@@ -47,7 +50,7 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 		if len(piece) > 0 && piece[len(piece)-1] != '\n' {
 			return nil, false
 		}
-		if s.Kind == SectionBackend {
+		if s.Kind == plan.SectionBackend {
 			if _, twice := l.backends[s.Name]; twice {
 				return nil, false
 			}
@@ -67,21 +70,6 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 
 // trim removes the whitespace that HAProxy ignores around a line.
 func trim(line []byte) []byte { return bytes.Trim(line, " \t\n") }
-
-// ServiceMarker starts the comment with which a backend names a Service port. See package endpoints.
-const ServiceMarker = "holdfast:service"
-
-// MutualTLSMarker replaces ServiceMarker if the servers present a client certificate.
-//
-// The programs of release 0.2.0 refuse a whole output if a ServiceMarker has the keyword crt. They take this marker for an
-// ordinary comment, so their agents give only that backend no servers, and never connect without the certificate.
-const MutualTLSMarker = "holdfast:mtls-service"
-
-// IsServiceComment reports whether a line of a configuration is a comment with one of those markers.
-func IsServiceComment(line []byte) bool {
-	comment, isComment := bytes.CutPrefix(line, []byte("    # "))
-	return isComment && (bytes.HasPrefix(comment, []byte(ServiceMarker)) || bytes.HasPrefix(comment, []byte(MutualTLSMarker)))
-}
 
 // parsedBackend is a backend section parsed into settings and servers.
 //
@@ -121,7 +109,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 	sawHeader := false
 	namesService := false
 	for line := range bytes.Lines(text) {
-		namesService = namesService || IsServiceComment(line)
+		namesService = namesService || plan.IsServiceComment(line)
 		line = trim(line)
 		if len(line) == 0 || bytes.HasPrefix(line, commentPrefix) {
 			continue
@@ -161,7 +149,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		// therefore sees a placeholder server in place of the comment (see package check). Count that server here too, or
 		// the backend could inherit the verdict of one that was checked without any. It needs no keywords, because they are
 		// those of the default-server line, which is among the settings.
-		b.servers = append(b.servers, parsedServer{name: ServiceMarker})
+		b.servers = append(b.servers, parsedServer{name: plan.ServiceMarker})
 	}
 
 	b.settings = settings.String()
@@ -181,7 +169,7 @@ func parseServer(line []byte) (s parsedServer, ok bool) {
 	}
 	if word, rest := cutWord(line); string(word) == "weight" {
 		number, rest := cutWord(rest)
-		if weight, err := strconv.ParseUint(string(number), 10, 16); err != nil || weight > MaxWeight {
+		if weight, err := strconv.ParseUint(string(number), 10, 16); err != nil || weight > plan.MaxWeight {
 			return s, false
 		}
 
@@ -218,16 +206,5 @@ func cutWord(line []byte) (word, rest []byte) {
 const maxNameBytes = 128
 
 func isName(name string) bool {
-	return name != "" && len(name) <= maxNameBytes && !strings.ContainsFunc(name, func(r rune) bool { return !isNameRune(r) })
-}
-
-// isNameRune reports whether r is valid in a backend or server name.
-func isNameRune(r rune) bool {
-	switch {
-	case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9':
-		return true
-	case r == '_', r == '-', r == '.', r == ':':
-		return true
-	}
-	return false
+	return name != "" && len(name) <= maxNameBytes && !strings.ContainsFunc(name, func(r rune) bool { return !syntax.IsNameRune(r) })
 }

@@ -1,9 +1,11 @@
-package plan
+package runtimeops
 
 import (
 	"maps"
 	"reflect"
 	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // DifferOnlyInServers reports whether two plans describe the same output, except for the names,
@@ -12,32 +14,32 @@ import (
 //
 // Every other difference makes it false, including a changed host name, a server keyword that only
 // one of the two backends has, and a server line that was not generated from a backend record.
-func DifferOnlyInServers(a, b *Plan) bool {
-	if !hasCurrentSchema(a) || !hasCurrentSchema(b) {
+func DifferOnlyInServers(a, b *plan.Plan) bool {
+	if !a.HasCurrentSchema() || !b.HasCurrentSchema() {
 		return false
 	}
 
-	sameSection := func(x, y Section) bool {
+	sameSection := func(x, y plan.Section) bool {
 		if x == y {
 			return true
 		}
 
-		sameBackend := x.Kind == SectionBackend && y.Kind == SectionBackend && x.Name == y.Name
+		sameBackend := x.Kind == plan.SectionBackend && y.Kind == plan.SectionBackend && x.Name == y.Name
 		// A backend section that does not match its record may have settings that the record lacks.
 		matchRecords := x.TextDigest == a.Backends[x.Name].TextDigest && y.TextDigest == b.Backends[y.Name].TextDigest
 		return sameBackend && matchRecords && x.TextDigest != y.TextDigest
 	}
-	sameFile := func(x, y File) bool {
+	sameFile := func(x, y plan.File) bool {
 		switch {
 		case x.Path != y.Path:
 			return false
-		case x == y, x.Path == OutcomesPath:
+		case x == y, x.Path == plan.OutcomesPath:
 			return true
 		}
 		// The configuration file may differ if it consists of the plan's sections, because sameSection compares those.
-		return x.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
+		return x.Path == plan.ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
 	}
-	sameMap := func(x, y Map) bool {
+	sameMap := func(x, y plan.Map) bool {
 		return x.Path == y.Path && x.Ordered == y.Ordered && slices.Equal(x.Entries, y.Entries)
 	}
 	sameLayout := slices.EqualFunc(a.Sections, b.Sections, sameSection) && slices.EqualFunc(a.Files, b.Files, sameFile)
@@ -49,12 +51,8 @@ func DifferOnlyInServers(a, b *Plan) bool {
 	return sameEntries && maps.EqualFunc(a.Backends, b.Backends, sameExceptForServers)
 }
 
-func hasCurrentSchema(p *Plan) bool {
-	return p != nil && p.SchemaVersion == SchemaVersion
-}
-
 // sameExceptForServers is DifferOnlyInServers for two records of one backend.
-func sameExceptForServers(a, b Backend) bool {
+func sameExceptForServers(a, b plan.Backend) bool {
 	if a.TextDigest == b.TextDigest {
 		return true
 	}
@@ -69,11 +67,11 @@ func sameExceptForServers(a, b Backend) bool {
 // needs no counterpart.
 //
 // For example, a third server with "check" may join two that have it, but the first server with "backup" has no counterpart.
-func hasCounterparts(servers, others []Server) bool {
+func hasCounterparts(servers, others []plan.Server) bool {
 	named := byName(others)
 	for _, s := range servers {
 		fixed := fixedSettings(s)
-		matches := func(other Server) bool { return reflect.DeepEqual(fixed, fixedSettings(other)) }
+		matches := func(other plan.Server) bool { return reflect.DeepEqual(fixed, fixedSettings(other)) }
 		if other, exists := named[s.Name]; exists {
 			if !matches(other) {
 				return false
@@ -82,7 +80,7 @@ func hasCounterparts(servers, others []Server) bool {
 			continue
 		}
 
-		hasFixedSettings := !matches(Server{})
+		hasFixedSettings := !matches(plan.Server{})
 		if hasFixedSettings && !slices.ContainsFunc(others, matches) {
 			return false
 		}
@@ -91,7 +89,7 @@ func hasCounterparts(servers, others []Server) bool {
 }
 
 // fixedSettings returns s without the fields that DifferOnlyInServers allows to differ.
-func fixedSettings(s Server) Server {
+func fixedSettings(s plan.Server) plan.Server {
 	if hasLiteralAddress(s) {
 		s.Address = ""
 	}

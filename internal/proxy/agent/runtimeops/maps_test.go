@@ -1,4 +1,4 @@
-package plan
+package runtimeops
 
 import (
 	"fmt"
@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-func TestDiffOperations_AppendsSeveralEntries(t *testing.T) {
+func TestDiff_AppendsSeveralEntries(t *testing.T) {
 	many := make([]string, maxAppends+1)
 	for i := range many {
 		many[i] = fmt.Sprintf("x/%d/", i)
@@ -35,29 +37,29 @@ func TestDiffOperations_AppendsSeveralEntries(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			file := "maps/" + tc.file
-			rows := []MapEntry{{Key: "old"}}
+			rows := []plan.MapEntry{{Key: "old"}}
 			var want []Operation
 			for _, key := range tc.keys {
-				rows = append(rows, MapEntry{Key: key})
+				rows = append(rows, plan.MapEntry{Key: key})
 				want = append(want, Operation{Kind: OpMapAdd, Path: file, Key: key})
 			}
 			if !tc.appends {
 				want = []Operation{{Kind: OpMapReplace, Path: file}}
 			}
-			if got, _ := DiffOperations(planWithMap(t, file, rows[:1]), planWithMap(t, file, rows)); !slices.Equal(want, got) {
+			if got, _ := Diff(planWithMap(t, file, rows[:1]), planWithMap(t, file, rows)); !slices.Equal(want, got) {
 				t.Errorf("operations = %+v, want %+v", got, want)
 			}
 		})
 	}
 }
 
-func planWithMap(t *testing.T, file string, rows []MapEntry) *Plan {
+func planWithMap(t *testing.T, file string, rows []plan.MapEntry) *plan.Plan {
 	t.Helper()
-	return planSpec{maps: map[string][]MapEntry{file: rows}}.plan(t)
+	return planSpec{maps: map[string][]plan.MapEntry{file: rows}}.plan(t)
 }
 
 // lookUp models HAProxy's match methods. The first of the most specific entries wins.
-func lookUp(method string, rows []MapEntry, sample string) (value string) {
+func lookUp(method string, rows []plan.MapEntry, sample string) (value string) {
 	best := -1
 	for _, row := range rows {
 		specificity := -1
@@ -77,7 +79,7 @@ func lookUp(method string, rows []MapEntry, sample string) (value string) {
 	return value
 }
 
-func TestDiffOperations_EveryLookupIsOldOrNew(t *testing.T) {
+func TestDiff_EveryLookupIsOldOrNew(t *testing.T) {
 	const file = "prefix.map"
 	paths := []string{"x/", "x/a", "x/a/", "x/a/b/", "x/b/", "x/./", "y/", "y/a/", "/a"}
 	networks := []string{"0.0.0.0/0", "10.0.0.0/8", "10.1.0.0/16", "10.1.1.1/32", "fd00::/8", "fd01::/16"}
@@ -85,14 +87,14 @@ func TestDiffOperations_EveryLookupIsOldOrNew(t *testing.T) {
 		t.Run(method, func(t *testing.T) {
 			for seed := range uint64(500) {
 				r := rand.New(rand.NewPCG(seed, 0))
-				after := make([]MapEntry, 6)
+				after := make([]plan.MapEntry, 6)
 				for i := range after {
-					after[i] = MapEntry{Key: keys[r.IntN(len(keys))], Value: fmt.Sprint(i)}
+					after[i] = plan.MapEntry{Key: keys[r.IntN(len(keys))], Value: fmt.Sprint(i)}
 				}
 				before := after[:r.IntN(len(after))]
 				from := planWithMap(t, file, before)
 				to := planWithMap(t, file, after)
-				ops, _ := DiffOperations(from, to)
+				ops, _ := Diff(from, to)
 				w := newFakeWorker(from)
 				for _, op := range ops {
 					w.apply(t, op, to)
