@@ -13,13 +13,20 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/polling"
 )
 
-// NewLargeScenario creates 3,000 TLS applications. It starts no controller.
-func NewLargeScenario(b *testing.B) *Scenario {
-	in := &Installation{T: b, Server: fakeapi.New(fakeapi.Options{}), Fleet: newProxyPods(), Checker: AcceptingChecker{}, Objects: newWatchedObjects()}
+// NewRealTimeScenario creates an installation with one proxy pod and no objects. It starts no controller.
+func NewRealTimeScenario(b *testing.B) *Scenario {
+	in := &Installation{T: b, Server: fakeapi.New(fakeapi.Options{}), Fleet: newProxyPods(), Checker: AcceptingChecker{}}
 	in.Core = kubernetes.NewForConfigOrDie(in.Server.Config(fakeapi.Admin))
 	in.Haptic = versioned.NewForConfigOrDie(in.Server.Config(fakeapi.Admin))
 	s := &Scenario{Installation: in, Pod: in.AddPod()}
 	s.Spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
+	return s
+}
+
+// NewLargeScenario creates 3,000 TLS applications. It starts no controller.
+func NewLargeScenario(b *testing.B) *Scenario {
+	s := NewRealTimeScenario(b)
+	s.Objects = newWatchedObjects()
 	s.UseIngressLibrary("{}", "[]")
 	s.CustomizeLibrary()
 	delete(s.Spec.WatchedResources, "fallback") // the fake client ignores its field selector
