@@ -44,7 +44,7 @@ func packedOutput(t *testing.T, o *Prepared) *Prepared {
 }
 
 // supportOps makes the agent advertise the given runtime operations.
-func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
+func (a *fakeAgent) supportOps(kinds ...runtimeops.OperationKind) {
 	a.Lock()
 	defer a.Unlock()
 	a.State.AgentOps = append(a.State.AgentOps, kinds...)

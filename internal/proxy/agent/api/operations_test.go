@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-func withOps(ops ...plan.Operation) Manifest {
+func withOps(ops ...runtimeops.Operation) Manifest {
 	m := validManifest()
 	m.ExpectedPrevPlanID = m.PlanID
 	m.ExpectedPrevPlanProof = m.PlanProof

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
-func (p *pod) requestWithOps(o output, ops ...plan.Operation) client.ApplyRequest {
+func (p *pod) requestWithOps(o output, ops ...runtimeops.Operation) client.ApplyRequest {
 	p.t.Helper()
 	request := p.request(o)
 	request.Manifest.InPlaceOps = true
@@ -20,14 +20,14 @@ func (p *pod) requestWithOps(o output, ops ...plan.Operation) client.ApplyReques
 }
 
 // applyOps applies an output with the runtime operations that should lead to it.
-func (p *pod) applyOps(o output, ops ...plan.Operation) *api.Result {
+func (p *pod) applyOps(o output, ops ...runtimeops.Operation) *api.Result {
 	p.t.Helper()
 	return p.applyOpsAfter(func() {}, o, ops...)
 }
 
 // applyOpsAfter is like applyOps, but calls meanwhile between reading the pod's state and the
 // apply.
-func (p *pod) applyOpsAfter(meanwhile func(), o output, ops ...plan.Operation) *api.Result {
+func (p *pod) applyOpsAfter(meanwhile func(), o output, ops ...runtimeops.Operation) *api.Result {
 	p.t.Helper()
 	request := p.requestWithOps(o, ops...)
 	meanwhile()
@@ -38,7 +38,7 @@ func (p *pod) applyOpsAfter(meanwhile func(), o output, ops ...plan.Operation) *
 
 // mustApplyInPlace requires that the apply needs no reload and that the worker then matches the
 // output.
-func (p *pod) mustApplyInPlace(o output, ops ...plan.Operation) *api.Result {
+func (p *pod) mustApplyInPlace(o output, ops ...runtimeops.Operation) *api.Result {
 	p.t.Helper()
 	before := p.state(false)
 	result := p.applyOps(o, ops...)
@@ -58,7 +58,7 @@ func (p *pod) mustApplyInPlace(o output, ops ...plan.Operation) *api.Result {
 }
 
 // mustFallBack requires that an apply with runtime operations falls back to a reload.
-func (p *pod) mustFallBack(meanwhile func(), o output, ops ...plan.Operation) *api.Result {
+func (p *pod) mustFallBack(meanwhile func(), o output, ops ...runtimeops.Operation) *api.Result {
 	p.t.Helper()
 	result := p.applyOpsAfter(meanwhile, o, ops...)
 	if !result.OK || result.Mode != api.OutcomeReload {

@@ -164,7 +164,7 @@ func (p *recordingPod) record(result *api.Result, err error) *api.Result {
 	return result
 }
 
-func (p *recordingPod) send(o output, ops ...plan.Operation) *api.Result {
+func (p *recordingPod) send(o output, ops ...runtimeops.Operation) *api.Result {
 	p.t.Helper()
 	request := p.request(o)
 	request.Manifest.InPlaceOps = len(ops) > 0
