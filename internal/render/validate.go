@@ -1,6 +1,8 @@
 package render
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"regexp"
@@ -42,10 +44,17 @@ var (
 func (r *Renderer) validateConfiguration(text []byte) *Error {
 	section := ""
 	defaultPath := false
+	isPlain := isPlainText(text)
 	problem := validateLines(configTemplate, text, func(line string) *Error {
+		if !isPlain {
+			if problem := validateText(line); problem != nil {
+				return problem
+			}
+		}
+
 		directive := syntax.Keyword(line)
-		if problem := validateText(line); problem != nil || directive == "" {
-			return problem
+		if directive == "" {
+			return nil
 		}
 		if syntax.StartsSection(directive) {
 			section = directive
@@ -147,7 +156,8 @@ func validateFile(path string, family checkpoint.Family, files map[string][]byte
 
 	// Certificates are stored as bytes and validated by HAProxy, unless an ACL or a map loads them.
 	isCertificate := family == checkpoint.Certificate
-	if (isUnchanged || isCertificate) && !hasLongLine(content) || isCertificate && len(limits().uses) == 0 {
+	hasValidText := isUnchanged || isCertificate || isPlainText(content)
+	if hasValidText && !hasLongLine(content) || isCertificate && len(limits().uses) == 0 {
 		return nil
 	}
 
@@ -187,12 +197,41 @@ func validateLines(name string, text []byte, check func(line string) *Error) *Er
 	return nil
 }
 
-// validateText rejects control characters and "<no value>", which text/template prints for nil.
+// noValue is what text/template prints for nil.
+const noValue = "<no value>"
+
+// isPlainText reports whether text is certain to be valid UTF-8, and validateText to accept each of its lines. It is much
+// faster than checking them one by one.
+func isPlainText(text []byte) bool {
+	if bytes.Contains(text, []byte(noValue)) {
+		return false
+	}
+
+	for len(text) > 0 {
+		if len(text) >= 8 && arePrintable(binary.LittleEndian.Uint64(text)) {
+			text = text[8:]
+		} else if c := text[0]; (' ' <= c && c <= '~') || c == '\n' || c == '\t' {
+			text = text[1:]
+		} else {
+			return false
+		}
+	}
+	return true
+}
+
+// arePrintable reports whether eight bytes are all between ' ' and '~'. A lower byte gets its high bit from the
+// subtraction, and a higher byte has it already or gets it from the addition.
+func arePrintable(word uint64) bool {
+	const eachByte = 0x0101010101010101
+	return (word|(word-' '*eachByte)|(word+eachByte))&(0x80*eachByte) == 0
+}
+
+// validateText rejects control characters and noValue.
 func validateText(line string) *Error {
 	switch {
 	case hasControl(strings.TrimSuffix(line, "\r")):
 		return renderFailed("", "the line contains a control character")
-	case strings.Contains(line, "<no value>"):
+	case strings.Contains(line, noValue):
 		return renderFailed("", "the template printed a null value")
 	}
 	return nil

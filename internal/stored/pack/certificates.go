@@ -88,7 +88,11 @@ func fillPack(pack []byte, files []*checkpoint.Artifact) (filled []byte, remaini
 		if len(pack)+entryBytes(a) > MaxBytes {
 			return pack, files[i:]
 		}
-		pack = fmt.Appendf(pack, "%d %s\n", len(a.Content), a.Path)
+
+		pack = strconv.AppendInt(pack, int64(len(a.Content)), 10)
+		pack = append(pack, ' ')
+		pack = append(pack, a.Path...)
+		pack = append(pack, '\n')
 		pack = append(pack, a.Content...)
 	}
 	return pack, nil

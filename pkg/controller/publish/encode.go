@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
+	"github.com/holdfast-project/holdfast/internal/util/jsonwrite"
 )
 
 // An output must be known to fit into etcd before it is deployed. CheckSize has two ways to find out:
@@ -113,7 +114,7 @@ func (e *encodedOutput) file(d checkpoint.Descriptor) *encodedFile {
 // content that would exceed limit otherwise. A threshold of 0 disables compression in both cases.
 func compressToFit(content []byte, threshold int64, limit int) (text string, compressed bool) {
 	text, compressed = checkpoint.EncodeContent(content, threshold)
-	if !compressed && threshold > 0 && jsonSize(text) > limit {
+	if !compressed && threshold > 0 && jsonwrite.StringSize(text) > limit {
 		return checkpoint.EncodeContent(content, 1) // the lowest threshold that does not disable compression
 	}
 	return text, compressed
@@ -190,7 +191,7 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 // maxCompressedSize returns the size of a file's object if compression saves nothing, and base64 adds a third.
 func maxCompressedSize(a *checkpoint.Artifact) int {
 	const frameBytes = 1 << 10
-	return len(a.Content)*4/3 + frameBytes + 2*jsonSize(a.Path) + objectOverhead
+	return len(a.Content)*4/3 + frameBytes + 2*jsonwrite.StringSize(a.Path) + objectOverhead
 }
 
 // estimateGrowth returns an upper estimate of how much an object grows if its text changes. A line
@@ -258,7 +259,7 @@ func (e *encodedOutput) measure(namespace string) error {
 	for i := range e.files {
 		f := &e.files[i]
 		what := "object"
-		size := jsonSize(f.text) + 2*jsonSize(f.Path) + objectOverhead
+		size := jsonwrite.StringSize(f.text) + 2*jsonwrite.StringSize(f.Path) + objectOverhead
 		limit := maxObjectBytes
 		if f.Family.IsSecret() {
 			// A Secret is stored as protobuf, so its data is not escaped. It has no pod entries.
@@ -275,7 +276,8 @@ func (e *encodedOutput) measure(namespace string) error {
 		}
 	}
 
-	size := jsonSize(e.text) + jsonSize(e.references(namespace, (*encodedFile).sharedName)) + objectOverhead
+	references, _ := json.Marshal(e.references(namespace, (*encodedFile).sharedName)) // references always encode
+	size := jsonwrite.StringSize(e.text) + len(references) + objectOverhead
 
 	// The ordinary output is as large as a checkpoint without its payload. objectOverhead already
 	// covers the pointers.
@@ -304,10 +306,4 @@ func (e *encodedOutput) largestContributor() string {
 		}
 	}
 	return path
-}
-
-// jsonSize returns the size of value as JSON, in which quotes and control characters are escaped.
-func jsonSize(value any) int {
-	raw, _ := json.Marshal(value) // Strings and references always encode.
-	return len(raw)
 }
