@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
 // AllowedEnvVars are the environment variables that a configuration may read. The manifests set
@@ -45,7 +46,10 @@ func (r *Renderer) validateConfiguration(text []byte) *Error {
 	section := ""
 	defaultPath := false
 	isPlain := isPlainText(text)
+	unchangedBytes := bytediff.CommonPrefix(text, r.lastConfiguration)
+	lineEnd := 0
 	problem := validateLines(configTemplate, text, func(line string) *Error {
+		lineEnd += len(line) + len("\n")
 		if !isPlain {
 			if problem := validateText(line); problem != nil {
 				return problem
@@ -68,6 +72,11 @@ func (r *Renderer) validateConfiguration(text []byte) *Error {
 		}
 		if section == "global" && slices.Contains(processDirectives, directive) {
 			return renderFailed(directive, "this directive is not allowed because HAProxy would fail to start or reload in its unprivileged container")
+		}
+
+		// The remaining checks are slow, and depend only on the line. Most rules precede the backends, and never change.
+		if lineEnd <= unchangedBytes {
+			return nil
 		}
 		if problem := validateInlineKeys(line); problem != nil {
 			return problem

@@ -3,6 +3,8 @@ package render
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -144,5 +146,60 @@ func TestRender_RedactsDocumentsInErrors(t *testing.T) {
 	want := `haproxyConfig: line 3: at <fail (printf "cannot use %s" (http "d"))>: error calling fail: cannot use [redacted]: [redacted] (see httpResource d)`
 	if diff := cmp.Diff(want, fmt.Sprint(err)); diff != "" {
 		t.Errorf("Render() error (-want +got):\n%s", diff)
+	}
+}
+
+func TestIsPlainText_AcceptsOnlyValidText(t *testing.T) {
+	const length = 18
+	for c := range 256 {
+		for _, filler := range []string{" ", "~"} {
+			for at := range length {
+				text := strings.Repeat(filler, at) + string([]byte{byte(c)}) + strings.Repeat(filler, length-at-1)
+				want := c != '\r' && validateLines("", []byte(text), validateText) == nil
+				if got := isPlainText([]byte(text)); got != want {
+					t.Fatalf("isPlainText(%q) = %t, want %t", text, got, want)
+				}
+			}
+		}
+	}
+}
+
+// A renderer skips checks and parsing for text that its previous output had. That must not change any result.
+func TestRender_EditedTextHasTheResultOfANewRenderer(t *testing.T) {
+	const value = `{{ range resources "ingresses" }}{{ .%s }}{{ end }}`
+	template := templateOf(head+"frontend f\n"+fmt.Sprintf(value, "rules"), mapFile("m.map", fmt.Sprintf(value, "rows")))
+	used, err := Compile(template)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	unused := *used
+	describe := func(r *Renderer, s Snapshot) string {
+		out, err := r.Render(t.Context(), s, Options{})
+		if err != nil {
+			return err.Error()
+		}
+		return string(out.PlanJSON)
+	}
+
+	// Some pieces make the preceding text invalid, such as "S" after the name of an allowed variable.
+	pieces := []string{"\n", "\n", ` log "$POD_IP`, ` log "$POD_IP`, "S", " setenv", " a b", " /var/lib/holdfas", "t", "\u00e9", noValue, "\x01"}
+	random := rand.New(rand.NewPCG(1, 2))
+	valid := map[string]string{"rules": "", "rows": ""}
+	for step := range 1000 {
+		texts := maps.Clone(valid)
+		field := []string{"rules", "rows"}[random.IntN(2)]
+		kept := max(0, len(texts[field])-random.IntN(2)*random.IntN(20))
+		texts[field] = texts[field][:kept] + pieces[random.IntN(len(pieces))] + pieces[random.IntN(len(pieces))]
+		ingress := &unstructured.Unstructured{Object: map[string]any{"rules": texts["rules"], "rows": texts["rows"]}}
+		s := Snapshot{"ingresses": {Objects: []*unstructured.Unstructured{ingress}}}
+
+		want := describe(new(unused), s)
+		if diff := cmp.Diff(want, describe(used, s)); diff != "" {
+			t.Fatalf("step %d, %q (-new renderer +used renderer):\n%s", step, texts, diff)
+		}
+		if strings.HasPrefix(want, "{") {
+			valid = texts
+		}
 	}
 }

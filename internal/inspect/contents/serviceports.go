@@ -23,15 +23,13 @@ var unidentified endpoints.Key
 // servicesOf returns the Service ports by backend name. If config is nil or malformed, each backend with comments and
 // without servers is assumed to be streamed, and its port is taken from previous if possible.
 func servicesOf(p *plan.Plan, config []byte, previous *Table) map[string]endpoints.Key {
-	services := map[string]endpoints.Key{}
-	references, err := endpoints.References(config)
+	services := make(map[string]endpoints.Key, len(previous.services))
+	err := endpoints.Scan(config, func(backend string, r endpoints.Reference, _ int) { services[backend] = r.Key })
 	if config != nil && err == nil {
-		for name, reference := range references {
-			services[name] = reference.Key
-		}
 		return services
 	}
 
+	clear(services)
 	noComments := plan.LinesDigest(nil)
 	for name, b := range p.Backends {
 		hasComments := b.CommentsDigest != "" && b.CommentsDigest != noComments

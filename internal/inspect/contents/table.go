@@ -3,6 +3,7 @@ package contents
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 	"sync"
 
@@ -100,8 +101,10 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 	sameBackends := t.hasSameBackendNames(previous)
 	for path, m := range p.Maps {
 		routes := previous.maps[path]
-		if routes == nil || !sameBackends || !slices.Equal(routes.entries, m.Entries) {
-			routes = t.newRouteMap(path, m.Entries)
+		if routes == nil {
+			routes = t.newRouteMap(path, m.Entries, 0)
+		} else if !sameBackends || !slices.Equal(routes.entries, m.Entries) {
+			routes = t.newRouteMap(path, m.Entries, len(routes.backends))
 		}
 
 		t.maps[path] = routes
@@ -143,27 +146,39 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 	}, previous)
 }
 
-func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
-	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
+// newRouteMap finds the routes of a map file. expected is their likely number.
+func (t *Table) newRouteMap(path string, entries []plan.MapEntry, expected int) *routeMap {
+	m := &routeMap{entries: entries, backends: make(map[string]string, expected), idle: sets.New[string]()}
+	for route, isIdle := range routesIn(path, entries, t.hasBackend) {
+		// A Gateway's keys repeat in the copies of a table, and a route is not idle if it gets requests through one of them.
+		if !isIdle {
+			m.idle.Delete(route.Key)
+		} else if m.backends[route.Key] == "" {
+			m.idle.Insert(route.Key)
+		}
 
-	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
-	for _, entry := range slices.Backward(entries) {
-		for key, choice := range rows.NamedChoices(path, entry) {
-			backend := rows.ReadRoute(choice.Route).Backend
-			if rows.IsSetting(path, entry.Key) || !t.hasBackend(backend) {
+		m.backends[route.Key] = route.Backend
+	}
+	return m
+}
+
+// routesIn yields the routes of a map file, and whether they have the weight 0. HAProxy uses the first of several rows with
+// the same key, so it starts with the last row, and lets the caller overwrite later rows with earlier ones.
+func routesIn(path string, entries []plan.MapEntry, hasBackend func(string) bool) iter.Seq2[Route, bool] {
+	return func(yield func(route Route, isIdle bool) bool) {
+		for _, entry := range slices.Backward(entries) {
+			if rows.IsSetting(path, entry.Key) {
 				continue
 			}
 
-			// A Gateway's keys repeat in the copies of a table, and a route is not idle if it gets requests through one of them.
-			if !choice.IsIdle() {
-				m.idle.Delete(key)
-			} else if m.backends[key] == "" {
-				m.idle.Insert(key)
+			for key, choice := range rows.NamedChoices(path, entry) {
+				backend := rows.ReadRoute(choice.Route).Backend
+				if hasBackend(backend) && !yield(Route{Map: path, Key: key, Backend: backend}, choice.IsIdle()) {
+					return
+				}
 			}
-			m.backends[key] = backend
 		}
 	}
-	return m
 }
 
 func (t *Table) hasBackend(name string) bool {
@@ -201,8 +216,21 @@ func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
 	if p.OmitsMapEntries() {
 		return *p.Routes
 	}
-	for _, m := range storedRoutes(p.Maps, configuration).maps {
-		count += len(m.backends)
+
+	backends := routedBackends(configuration)
+	largest := 0
+	for _, m := range p.Maps {
+		largest = max(largest, len(m.Entries))
+	}
+
+	keys := make(sets.Set[string], largest)
+	for path, m := range p.Maps {
+		for route := range routesIn(path, m.Entries, backends.Has) {
+			keys.Insert(route.Key)
+		}
+
+		count += len(keys)
+		clear(keys)
 	}
 	return count
 }
@@ -215,18 +243,26 @@ func ListRoutes(maps map[string]plan.Map, configuration []byte) []Route {
 // storedRoutes returns a table that has only the names of the configuration's backends, and the routes to them.
 func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
 	t := &Table{plan: &plan.Plan{Backends: map[string]plan.Backend{}}, maps: make(map[string]*routeMap, len(maps))}
-	for line := range bytes.Lines(configuration) {
-		if rest, found := bytes.CutPrefix(line, []byte("backend ")); found && len(t.plan.Backends) < plan.MaxSections {
-			name, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
-			t.plan.Backends[string(name)] = plan.Backend{}
-		}
+	for name := range routedBackends(configuration) {
+		t.plan.Backends[name] = plan.Backend{}
 	}
 
-	delete(t.plan.Backends, rows.NoRoute) // its rows mark the absence of a route
 	for path, m := range maps {
-		t.maps[path] = t.newRouteMap(path, m.Entries)
+		t.maps[path] = t.newRouteMap(path, m.Entries, 0)
 	}
 	return t
+}
+
+// routedBackends returns the names of the backends of a configuration to which a route can lead.
+func routedBackends(configuration []byte) sets.Set[string] {
+	names := sets.New[string]()
+	for line := range bytes.Lines(configuration) {
+		if rest, found := bytes.CutPrefix(line, []byte("backend ")); found && len(names) < plan.MaxSections {
+			name, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
+			names.Insert(string(name))
+		}
+	}
+	return names.Delete(rows.NoRoute) // its rows mark the absence of a route
 }
 
 // ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore

@@ -194,30 +194,33 @@ func listenerSources(configuration []byte) (sources []source) {
 
 // fileIndex finds the files that a configuration refers to.
 type fileIndex struct {
-	byPath, byName map[string]plan.File
-	// byDirectory has the certificates, by the last element of their directory.
-	byDirectory map[string][]plan.File
+	files []plan.File
+	// byPath and byName have indexes of files.
+	byPath, byName map[string]int
+	// byDirectory has the indexes of the certificates, by the last element of their directory.
+	byDirectory map[string][]int
 }
 
 func indexFiles(p *plan.Plan) fileIndex {
 	index := fileIndex{
-		byPath:      make(map[string]plan.File, len(p.Files)),
-		byName:      make(map[string]plan.File, len(p.Files)),
-		byDirectory: map[string][]plan.File{},
+		files:       p.Files,
+		byPath:      make(map[string]int, len(p.Files)),
+		byName:      make(map[string]int, len(p.Files)),
+		byDirectory: map[string][]int{},
 	}
-	for _, file := range p.Files {
+	for i, file := range p.Files {
 		if file.Kind == plan.FileConfig || file.Kind == plan.FileMap {
 			continue
 		}
 
 		directory, name := path.Split(file.Path)
-		index.byPath[file.Path] = file
-		if index.byName[name].Kind != plan.FileCert {
-			index.byName[name] = file
+		index.byPath[file.Path] = i
+		if other, taken := index.byName[name]; !taken || p.Files[other].Kind != plan.FileCert {
+			index.byName[name] = i
 		}
 		if file.Kind == plan.FileCert {
 			directory = path.Base(directory)
-			index.byDirectory[directory] = append(index.byDirectory[directory], file)
+			index.byDirectory[directory] = append(index.byDirectory[directory], i)
 		}
 	}
 	return index
@@ -225,14 +228,18 @@ func indexFiles(p *plan.Plan) fileIndex {
 
 // resolve returns the file with the given path, or the certificates of a directory. It falls back to the last
 // element of the path, because a configuration can use absolute paths, crt-base or a crt-store.
-func (x fileIndex) resolve(name string) []plan.File {
-	if file, ok := x.byPath[name]; ok {
-		return []plan.File{file}
+func (x fileIndex) resolve(name string) (files []plan.File) {
+	if i, ok := x.byPath[name]; ok {
+		return x.files[i : i+1]
 	}
-	if file, ok := x.byName[path.Base(name)]; ok {
-		return []plan.File{file}
+	if i, ok := x.byName[path.Base(name)]; ok {
+		return x.files[i : i+1]
 	}
-	return x.byDirectory[path.Base(name)]
+
+	for _, i := range x.byDirectory[path.Base(name)] {
+		files = append(files, x.files[i])
+	}
+	return files
 }
 
 // tlsBuilder fills a tlsTable.

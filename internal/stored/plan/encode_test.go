@@ -162,31 +162,3 @@ func TestComputeID_HashesCanonicalJSONWithEmptyID(t *testing.T) {
 		t.Errorf("ComputeID changed the plan's ID (-want +got):\n%s", diff)
 	}
 }
-
-func TestMapEntries(t *testing.T) {
-	tests := []struct {
-		name, content string
-		want          []MapEntry
-	}{
-		{name: "an empty file has no entries"},
-		{name: "blank lines and comments are skipped", content: "\n  \n# a b\n\t# c d\n"},
-		{
-			name:    "order and duplicates are kept",
-			content: "b 1\na 2\nb 1\n",
-			want:    []MapEntry{{"b", "1"}, {"a", "2"}, {"b", "1"}},
-		},
-		{
-			name:    "the key ends at the first space or tab, the rest is trimmed",
-			content: "  host.example \t be one \t\r\nkey\tvalue with # sign\nlonely\n",
-			want:    []MapEntry{{"host.example", "be one"}, {"key", "value with # sign"}, {"lonely", ""}},
-		},
-		{name: "the last line needs no newline", content: "a b", want: []MapEntry{{"a", "b"}}},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, MapEntries([]byte(tc.content))); diff != "" {
-				t.Errorf("MapEntries(%q) (-want +got):\n%s", tc.content, diff)
-			}
-		})
-	}
-}

@@ -44,7 +44,7 @@ const (
 
 // Plan describes the structure of one output. The field order and JSON tags are part of the stored
 // format, because the ID is a digest of the encoding. For the same reason, nil and empty
-// collections are not interchangeable.
+// collections are not interchangeable. A new field must also be added to marshal.go.
 type Plan struct {
 	SchemaVersion int                `json:"schemaVersion"`
 	ID            string             `json:"id"`
