@@ -54,11 +54,14 @@ type routeMap struct {
 }
 
 // choices returns the first choice for the key of each route. path is that of the map.
-func (m *routeMap) choices(path string) map[string]rows.Choice {
-	all := make(map[string]rows.Choice, len(m.backends))
+func (m *routeMap) choices(path string) map[string]rows.Choice { return m.choicesOf(path, m.backends) }
+
+// choicesOf is like choices, for a part of m.backends.
+func (m *routeMap) choicesOf(path string, backends map[string]string) map[string]rows.Choice {
+	all := make(map[string]rows.Choice, len(backends))
 	for _, entry := range slices.Backward(m.entries) {
 		for key, choice := range rows.NamedChoices(path, entry) {
-			if m.backends[key] != "" {
+			if backends[key] != "" {
 				all[key] = choice
 			}
 		}
@@ -103,6 +106,7 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 		routes := previous.maps[path]
 		if routes == nil {
 			routes = t.newRouteMap(path, m.Entries, 0)
+		t.counts.Routes += len(t.maps[path].backends)
 		} else if !sameBackends || !slices.Equal(routes.entries, m.Entries) {
 			routes = t.newRouteMap(path, m.Entries, len(routes.backends))
 		}
