@@ -153,6 +153,10 @@ func findOutsideConverter(word string) (string, bool) {
 	}
 
 	word = unquote.Replace(word)
+	if !strings.Contains(word, "map") && !strings.Contains(word, "jwt_") {
+		return "", false // much faster than fileConverter
+	}
+
 	for _, found := range fileConverter.FindAllStringSubmatch(word, -1) {
 		converter := found[1]
 		argumentList := found[2]
@@ -188,7 +192,10 @@ func isOutside(file string) bool {
 }
 
 // splitWords returns the words that "haproxy -c" would read from a line. ok is false if a word cannot be predicted.
-func splitWords(line string) (words []string, ok bool) {
+func splitWords(line string) (words []string, ok bool) { return appendWords(nil, line) }
+
+// appendWords is like splitWords, but appends to words.
+func appendWords(words []string, line string) (_ []string, ok bool) {
 	ok = !strings.Contains(line, "\x00")
 	syntax.Scan(line, func(text string) (string, int) {
 		value, length := expand(text)

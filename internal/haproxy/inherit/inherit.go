@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -31,22 +32,22 @@ import (
 // this text instead of the backend records, because the text is what HAProxy reads. See
 // package runtimeops for the separate question of whether a change needs a reload.
 func Validation(accepted *plan.Plan, acceptedText []byte, next *plan.Plan, nextText []byte) bool {
+	if !accepted.HasCurrentSchema() || !next.HasCurrentSchema() || !inheritsFiles(accepted.Files, next.Files, nextText) {
+		return false
+	}
+
 	before, ok := newLayout(accepted, acceptedText)
 	if !ok {
 		return false
 	}
 	after, ok := newLayout(next, nextText)
-	if !ok {
-		return false
-	}
-
-	sameOutsideBackends := bytes.Equal(before.core, after.core)
-	return sameOutsideBackends && inheritsFiles(accepted.Files, next.Files, nextText) && inheritsBackends(before, after)
+	return ok && bytes.Equal(before.core, after.core) && inheritsBackends(before, after)
 }
 
 // inheritsFiles reports whether the auxiliary files are identical, except for maps that are only
 // looked up as text. It relies on equal sets of files being listed in the same order.
-func inheritsFiles(accepted, next []plan.File, text []byte) bool {
+func inheritsFiles(accepted, next []plan.File, config []byte) bool {
+	text := sync.OnceValue(func() string { return string(config) })
 	return slices.EqualFunc(accepted, next, func(before, after plan.File) bool {
 		sameRecord := before.Digest == after.Digest && before.Seal == after.Seal && before.Size == after.Size
 		identifiesContent := after.Digest != "" || after.Seal != ""
@@ -58,7 +59,7 @@ func inheritsFiles(accepted, next []plan.File, text []byte) bool {
 		case sameRecord && identifiesContent:
 			return true
 		}
-		return after.Kind == plan.FileMap && isTextMap(text, after.Path)
+		return after.Kind == plan.FileMap && isTextMap(text(), after.Path)
 	})
 }
 
@@ -67,9 +68,7 @@ func inheritsFiles(accepted, next []plan.File, text []byte) bool {
 var textConverters = []string{"map", "map_str", "map_beg", "map_sub", "map_dir", "map_dom", "map_end"}
 
 // isTextMap reports whether the configuration uses a map file, and only with textConverters.
-func isTextMap(text []byte, file string) bool {
-	return syntax.UsesMapOnlyWith(string(text), file, textConverters)
-}
+func isTextMap(text, file string) bool { return syntax.UsesMapOnlyWith(text, file, textConverters) }
 
 // inheritsBackends compares the backends of two configurations whose remaining text is equal.
 //

@@ -43,7 +43,7 @@ func TestIsTextMap_IgnoresTenantsText(t *testing.T) {
 		"server s 127.0.0.1:1 ssl sni str(a),map_reg(maps/hosts.map)":    false,
 		"http-request set-var(txn.n) str(a),map_str_int(maps/hosts.map)": false,
 	} {
-		if got := isTextMap([]byte(use+"  "+line+"\n"), "maps/hosts.map"); got != want {
+		if got := isTextMap(use+"  "+line+"\n", "maps/hosts.map"); got != want {
 			t.Errorf("isTextMap() = %t with %q, want %t", got, line, want)
 		}
 	}

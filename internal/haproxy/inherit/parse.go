@@ -35,7 +35,7 @@ var commentPrefix = []byte("#")
 // newLayout splits text along the plan's sections. It fails if the sections do not cover the text
 // in whole lines. It also fails on NUL bytes, which HAProxy rejects even in comments.
 func newLayout(p *plan.Plan, text []byte) (*layout, bool) {
-	if !p.HasCurrentSchema() || bytes.IndexByte(text, 0) >= 0 {
+	if bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}
 

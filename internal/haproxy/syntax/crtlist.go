@@ -3,7 +3,6 @@ package syntax
 import (
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
@@ -59,16 +58,28 @@ func ParseCRTListLine(text string) CRTListLine {
 }
 
 // isCRTListSeparator is CRTListSeparators as a table, because each change parses a line for every certificate.
-var isCRTListSeparator = func() (table [utf8.RuneSelf]bool) {
-	for _, r := range CRTListSeparators {
-		table[r] = true
+var isCRTListSeparator = tableOf(CRTListSeparators)
+
+func tableOf(characters string) (table [256]bool) {
+	for _, c := range []byte(characters) {
+		table[c] = true
 	}
 	return table
-}()
+}
 
 func appendCRTListWords(words []string, text string) []string {
-	isSeparator := func(r rune) bool { return r < utf8.RuneSelf && isCRTListSeparator[r] }
-	return slices.AppendSeq(words, strings.FieldsFuncSeq(text, isSeparator))
+	for start := 0; start < len(text); start++ {
+		end := start
+		for end < len(text) && !isCRTListSeparator[text[end]] {
+			end++
+		}
+		if end > start {
+			words = append(words, text[start:end])
+		}
+
+		start = end
+	}
+	return words
 }
 
 // Option returns the argument of an option such as ca-file, or "".
@@ -102,19 +113,21 @@ func verifiesClients(options []string) bool {
 
 // String returns a plain line as HAProxy reports it.
 func (l CRTListLine) String() string {
-	words := []string{l.Certificate}
+	words := append(make([]string, 0, 4), l.Certificate)
 	if len(l.Options) > 0 {
 		words = append(words, "["+strings.Join(l.Options, " ")+"]")
 	}
 	return strings.Join(append(words, l.Filters...), " ")
 }
 
+var isPathCharacter = tableOf("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_./-")
+
 // IsPlainPath reports whether a path is safe as a CLI argument without escaping.
 func IsPlainPath(path string) bool {
-	for i, c := range path {
-		if !textutil.IsAlphanumeric(c) && (i == 0 || !strings.ContainsRune("_./-", c)) {
+	for i := range len(path) {
+		if !isPathCharacter[path[i]] {
 			return false
 		}
 	}
-	return path != ""
+	return path != "" && textutil.IsAlphanumeric(rune(path[0]))
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Scan resolves the quotation marks, escapes and environment variables of a line, and passes each non-empty word to
-// emit, which may be nil. It returns the line without its comment.
+// emit, which may be nil. A word can share the memory of line. Scan returns the line without its comment.
 //
 // HAProxy expands variables only inside double quotes. There, expand receives the rest of the line from each "$". It
 // returns the value and the number of bytes that the value replaces, which must be at least 1.
@@ -22,6 +22,18 @@ func Scan(line string, expand func(text string) (value string, length int), emit
 		word = word[:0]
 	}
 	for i := 0; i < len(line); i++ {
+		if quote == 0 && len(word) == 0 {
+			// Most words need no copy.
+			if length := plainWordLength(line[i:]); length > 0 {
+				if emit != nil {
+					emit(line[i : i+length])
+				}
+
+				i += length - 1
+				continue
+			}
+		}
+
 		switch c := line[i]; {
 		case c == quote && c != 0:
 			quote = 0
@@ -50,6 +62,20 @@ func Scan(line string, expand func(text string) (value string, length int), emit
 
 	endWord()
 	return line
+}
+
+// plainWordLength returns the length of the word with which text starts, or 0 if that has a character with a special meaning.
+func plainWordLength(text string) int {
+	for i := range len(text) {
+		switch c := text[i]; {
+		case c > '\'' && c != '\\':
+		case isSpace(c):
+			return i
+		case c == '"', c == '\'', c == '#', c == '\\':
+			return 0
+		}
+	}
+	return len(text)
 }
 
 // unescape returns the value and the length of the escape sequence at the start of text.

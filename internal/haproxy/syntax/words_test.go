@@ -17,6 +17,7 @@ func TestReaders_AgreeOnComments(t *testing.T) {
 		{"comment", " #bind :80", reading{}},
 		{"comment within a word", "\tdefaults#a b", reading{"defaults", "defaults", "defaults"}},
 		{"quoted", `crt "a #b" # c`, reading{"crt", "crt|a #b", `crt|"a|#b"`}},
+		{"quoted within a word", `a b'c d'e "" f$!\ g`, reading{"a", "a|bc de|f$! g", `a|b'c|d'e|""|f$!\|g`}},
 		{"escaped", `crt a\#b`, reading{"crt", "crt|a#b", `crt|a\#b`}},
 		{"variables", `bind "${A-"#}:$B" # c`, reading{"bind", `bind|${A-"#}:$B`, `bind|"${A-"#}:$B"`}},
 		{"unterminated variable", `bind "${A`, reading{"bind", "bind|${A", `bind|"${A`}},
