@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Diff returns the runtime operations that take an HAProxy worker from one plan to
@@ -73,7 +74,9 @@ func (d *differ) onlyBackendsDiffer() bool {
 	if !maps.Equal(d.from.Profiles, d.to.Profiles) || !maps.EqualFunc(d.from.CRTLists, d.to.CRTLists, sameCRTList) {
 		return false
 	}
-	return slices.EqualFunc(sharedSections(d.from.Sections, d.to), sharedSections(d.to.Sections, d.from), func(before, after plan.Section) bool {
+
+	from, to := sliceutil.Trim(d.from.Sections, d.to.Sections)
+	return slices.EqualFunc(sharedSections(from, d.to), sharedSections(to, d.from), func(before, after plan.Section) bool {
 		sameBackend := before.Kind == plan.SectionBackend && after.Kind == plan.SectionBackend && before.Name == after.Name
 		return sameBackend || before == after
 	})

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 const (
@@ -127,8 +128,12 @@ func isSubsequence(part, whole []plan.MapEntry) bool {
 }
 
 func losesKeys(before, after []plan.MapEntry) bool {
-	kept := keysOf(after)
-	return slices.ContainsFunc(before, func(row plan.MapEntry) bool { return !kept[row.Key] })
+	removed, _ := sliceutil.Trim(before, after)
+	lost := keysOf(removed)
+	for i := 0; i < len(after) && len(lost) > 0; i++ {
+		delete(lost, after[i].Key)
+	}
+	return len(lost) > 0
 }
 
 // mapUpdate returns the operations that produce exactly the new entries in the new order. After each operation, every

@@ -25,7 +25,8 @@ const (
 	OpMapAdd OperationKind = "map_add"
 	// OpMapDelete removes all map entries with a key.
 	OpMapDelete OperationKind = "map_delete"
-	// OpMapReplace replaces all entries of a map with those in its new file.
+	// OpMapReplace replaces all entries of a map with those in its new file. The agent may append instead, if no
+	// lookup can tell the difference.
 	OpMapReplace OperationKind = "map_replace"
 	// OpMapMerge is like OpMapReplace, but keeps the entries whose keys the file lacks. Each stays before
 	// the entry that followed it.

@@ -2,7 +2,6 @@ package runtimeops
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"reflect"
 	"regexp"
@@ -15,7 +14,7 @@ import (
 // a backend exists before a map routes traffic to it. Like all steps of the differ, it returns false if the change
 // needs a reload.
 func (d *differ) diffBackends() bool {
-	for _, name := range slices.Sorted(maps.Keys(d.to.Backends)) {
+	for _, name := range differingBackends(d.to, d.from) {
 		before, exists := d.from.Backends[name]
 		after := d.to.Backends[name]
 		switch {
@@ -27,8 +26,6 @@ func (d *differ) diffBackends() bool {
 			// The new backend starts empty, so diffServers adds all of its servers.
 			before = after
 			before.Servers = nil
-		case before.TextDigest == after.TextDigest:
-			continue
 		case !onlyServersDiffer(before, after):
 			return false
 		}
@@ -43,7 +40,7 @@ func (d *differ) diffBackends() bool {
 // removeBackends adds the operations for removed backends. It runs last, after the map entries
 // that route to them are gone.
 func (d *differ) removeBackends() bool {
-	for _, name := range slices.Sorted(maps.Keys(d.from.Backends)) {
+	for _, name := range differingBackends(d.from, d.to) {
 		if _, kept := d.to.Backends[name]; kept {
 			continue
 		}
@@ -61,6 +58,18 @@ func (d *differ) removeBackends() bool {
 		}
 	}
 	return true
+}
+
+// differingBackends returns the sorted names of p's backends that other lacks, or has with another text.
+func differingBackends(p, other *plan.Plan) (names []string) {
+	for name, b := range p.Backends {
+		if counterpart, exists := other.Backends[name]; !exists || counterpart.TextDigest != b.TextDigest {
+			names = append(names, name)
+		}
+	}
+
+	slices.Sort(names)
+	return names
 }
 
 // isProfileOnly reports whether a backend consists only of servers, their protocol keywords and a

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // maxWildcardSteps limits each result of wildcardSteps, because every operation takes a command.
@@ -23,6 +24,14 @@ const maxWildcardSteps = 4096
 func (d *differ) wildcardSteps() (additions, deletions []Operation) {
 	files := slices.DeleteFunc(slices.Clone(d.changedMaps), func(file string) bool { return !isKeyedByHost(file) })
 	if len(files) == 0 || path.Base(files[len(files)-1]) != hostsMap {
+		return nil, nil
+	}
+
+	mayChangeWildcard := func(file string) bool {
+		changed := slices.Concat(sliceutil.Trim(d.from.Maps[file].Entries, d.to.Maps[file].Entries))
+		return slices.ContainsFunc(changed, func(row plan.MapEntry) bool { return isWildcard(hostOf(row.Key)) })
+	}
+	if !slices.ContainsFunc(files, mayChangeWildcard) {
 		return nil, nil
 	}
 
