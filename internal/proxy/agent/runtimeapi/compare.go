@@ -99,8 +99,13 @@ func (c *Client) ComparePatterns(ctx context.Context, kind string) error {
 			return err
 		}
 
+		compare := compareRows
+		if c.isUnordered(path) {
+			compare = compareUnordered
+		}
+
 		err = c.cli.Stream(ctx, c.socket, c.prefix+"show "+kind+" #"+loaded[path], func(worker io.Reader) error {
-			return compareRows(file, worker)
+			return compare(file, worker)
 		})
 		file.Close()
 		if drift, ok := errors.AsType[*DriftError](err); ok {

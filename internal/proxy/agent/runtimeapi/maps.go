@@ -56,13 +56,18 @@ func (r mapRow) cut() (key, value []byte) {
 	return r[:end], bytes.Trim(r[end:], " \t")
 }
 
-// blanks are the characters that HAProxy trims from keys and values.
-const blanks = " \t\r"
+// trimBlanks removes the characters that HAProxy trims from keys and values.
+func trimBlanks(line []byte) []byte {
+	if len(line) > 0 && line[0] > ' ' && line[len(line)-1] > ' ' {
+		return line // Fast path for nearly all rows.
+	}
+	return bytes.Trim(line, " \t\r")
+}
 
 // parseFileRow parses one line of a map file as HAProxy does. It returns false for blank lines and
 // comments.
 func parseFileRow(line []byte) (mapRow, bool) {
-	line = bytes.Trim(line, blanks)
+	line = trimBlanks(line)
 	return line, len(line) > 0 && line[0] != '#'
 }
 
@@ -70,7 +75,7 @@ func parseFileRow(line []byte) (mapRow, bool) {
 // with.
 func parseWorkerRow(line []byte) (mapRow, bool) {
 	_, line, ok := bytes.Cut(line, []byte(" "))
-	return bytes.Trim(line, blanks), ok
+	return trimBlanks(line), ok
 }
 
 // compareRows compares a file with the worker's rows in order, because order and duplicates affect
@@ -196,6 +201,9 @@ func (c *Client) updateMap(ctx context.Context, op runtimeops.Operation) error {
 		}
 		if err != nil {
 			return err
+		}
+		if c.isUnordered(op.Path) {
+			return c.updateUnordered(ctx, id, content)
 		}
 		return c.replaceMap(ctx, id, content)
 	case runtimeops.OpMapSet:
