@@ -53,10 +53,10 @@ func newTable(stored map[endpoints.Key]endpoints.Answer, now time.Time) *table {
 
 // subscribe replaces the subscribed keys, and reports whether they or their limits have changed.
 func (t *table) subscribe(references []endpoints.Reference) bool {
-	entries := make(map[endpoints.Key]entry, len(references))
-	limits := map[string]int{}
+	keys := make(map[endpoints.Key]bool, len(t.entries))
+	limits := make(map[string]int, len(t.limits))
 	for _, r := range references {
-		entries[r.Key] = t.entries[r.Key]
+		keys[r.Key] = true
 		if limit, seen := limits[r.Namespace]; seen {
 			r.Limit = endpoints.HigherLimit(limit, r.Limit)
 		}
@@ -64,12 +64,20 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 		limits[r.Namespace] = r.Limit
 	}
 
-	sameKeys := maps.EqualFunc(entries, t.entries, func(_, _ entry) bool { return true })
-	same := sameKeys && maps.Equal(limits, t.limits)
-	t.entries = entries
+	before := len(t.entries)
+	maps.DeleteFunc(t.entries, func(key endpoints.Key, _ entry) bool { return !keys[key] })
+	same := len(t.entries) == before && len(keys) == before && maps.Equal(limits, t.limits)
+	if len(t.entries) < len(keys) {
+		for key := range keys {
+			if _, subscribed := t.entries[key]; !subscribed {
+				t.entries[key] = entry{}
+			}
+		}
+	}
+
 	t.summary = nil
 	t.limits = limits
-	maps.DeleteFunc(t.graceEnds, func(key endpoints.Key, _ time.Time) bool { return !entries[key].answered })
+	maps.DeleteFunc(t.graceEnds, func(key endpoints.Key, _ time.Time) bool { return !t.entries[key].answered })
 	return !same
 }
 

@@ -109,20 +109,26 @@ func (s *Set) IsOutput() bool { return s.PlanID != "" }
 func (s *Set) SameFiles(files []api.File) bool { return maps.Equal(s.Index, ByPath(files)) }
 
 // Changes yields the old and the new declaration of each file that differs. A zero api.File
-// stands for the missing side of an added or removed file.
+// stands for the missing side of an added or removed file. The paths of files must be distinct.
 func (s *Set) Changes(files []api.File) iter.Seq2[api.File, api.File] {
 	return func(yield func(was, now api.File) bool) {
-		left := ByPath(s.Files)
+		kept := 0
 		for _, now := range files {
-			was := left[now.Path]
-			delete(left, now.Path)
+			was, existed := s.Index[now.Path]
+			if existed {
+				kept++
+			}
 			if was != now && !yield(was, now) {
 				return
 			}
 		}
+		if kept == len(s.Files) {
+			return
+		}
 
-		for _, was := range left {
-			if !yield(was, api.File{}) {
+		declared := ByPath(files)
+		for _, was := range s.Files {
+			if _, exists := declared[was.Path]; !exists && !yield(was, api.File{}) {
 				return
 			}
 		}

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
@@ -469,5 +471,30 @@ func TestEndpoints_ReplacedServersDoNotAccumulate(t *testing.T) {
 			}
 			return len(servers) > size*3/4 && slices.ContainsFunc(servers, func(s haproxy.Server) bool { return s.Address == addresses[0] })
 		})
+	}
+}
+
+// An update that keeps the configuration reuses the text with the servers only if no endpoint has changed.
+func TestEndpoints_UnchangedConfigurationGetsNewestServers(t *testing.T) {
+	t.Parallel()
+	p, sender, o := newStreamedPod(t)
+	p.suspendRefills()
+	update := func(row string) {
+		o = o.with(routesMap, o[routesMap]+row+" b\n")
+		p.mustApplyInPlace(o, runtimeops.Operation{Kind: runtimeops.OpMapAdd, Path: routesMap, Key: row, Value: "b"})
+	}
+
+	before := p.loadedConfig()
+	update("first")
+	if diff := cmp.Diff(before, p.loadedConfig()); diff != "" {
+		t.Errorf("configuration (-want +got):\n%s", diff)
+	}
+
+	two := startApp(t, "two")
+	sender.Set("shop", readyAt(two))
+	p.awaitServing("two")
+	update("second")
+	if config := p.loadedConfig(); !strings.Contains(config, two.String()) {
+		t.Errorf("the configuration lacks the server %s:\n%s", two, config)
 	}
 }

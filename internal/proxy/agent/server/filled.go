@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
 )
 
 // To fill a configuration is to insert the servers from the endpoint stream into it, so that a new worker starts with them.
@@ -34,13 +35,25 @@ func (a *agent) fill(s *filestore.Set) error {
 	}
 
 	revision := a.endpoints.Revision()
-	content := a.endpoints.Fill(output)
+	content := a.filledLikeCurrent(output, revision)
+	if content == nil {
+		content = a.endpoints.Fill(output)
+	}
 	if err := a.disk.WriteFilled(a.layout, s.ID, content); err != nil {
 		return fmt.Errorf("writing the configuration with its servers: %w", err)
 	}
 
 	a.filled[s.ID] = filledConfig{content: content, revision: revision}
 	return nil
+}
+
+// filledLikeCurrent returns the committed set's filled configuration if it was derived from the same output and
+// revision, as after the renewal of a certificate. Otherwise it returns nil.
+func (a *agent) filledLikeCurrent(output *streamed.ParsedOutput, revision uint64) []byte {
+	if output != a.outputOf(a.current) || a.filled[a.current.ID].revision != revision {
+		return nil
+	}
+	return a.filled[a.current.ID].content
 }
 
 // refill brings the servers in the committed set up to date. After a failure, a new worker starts with older servers,
