@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
@@ -46,6 +47,38 @@ type lastRecorded struct {
 	template string
 	// objects is nil if a predecessor recorded the output and its stored objects are lost.
 	objects render.Snapshot
+	// ahead is the comparison with the output that was last validated, until that is recorded.
+	ahead comparison
+}
+
+// comparison says how the next output differs from the last recorded one.
+type comparison struct {
+	next   *checkpoint.Output
+	access access.Difference
+	// change has no causes. It is nil if only servers differ.
+	change *fencing.Change
+}
+
+// compareAhead computes the result of compareWith while HAProxy validates the next output.
+func (last *lastRecorded) compareAhead(next *build.BuiltOutput, removed []access.Removed) {
+	last.ahead = last.compareWith(next, removed)
+}
+
+// compareWith returns a comparison that the caller may modify. removed is the same in all calls, because it was recorded
+// together with the last output.
+func (last *lastRecorded) compareWith(next *build.BuiltOutput, removed []access.Removed) comparison {
+	output := next.Prepared.Output
+	ahead := last.ahead
+	last.ahead = comparison{}
+	if ahead.next == output {
+		return ahead
+	}
+
+	c := comparison{next: output, access: last.accessTo(output, removed)}
+	if last.output == nil || !runtimeops.DifferOnlyInServers(last.output.Plan, output.Plan) {
+		c.change = last.differenceTo(next.Table)
+	}
+	return c
 }
 
 func (last lastRecorded) exists() bool { return last.id.Checksum != "" }
@@ -70,14 +103,14 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 	return last
 }
 
-// changeTo describes the next output. It returns nil if only servers differ. ofTemplate are the causes that
-// apply if the template has changed.
-func (last lastRecorded) changeTo(next queue.Record, changes []render.ObjectChange, ofTemplate []fencing.ChangeCause) *fencing.Change {
-	if last.output != nil && runtimeops.DifferOnlyInServers(last.output.Plan, next.Output.Prepared.Plan) {
+// withCauses adds the causes to the change of a comparison, which may be nil. ofTemplate are the causes that apply if
+// the template has changed.
+func (last lastRecorded) withCauses(
+	c *fencing.Change, next queue.Record, changes []render.ObjectChange, ofTemplate []fencing.ChangeCause,
+) *fencing.Change {
+	if c == nil {
 		return nil
 	}
-
-	c := last.differenceTo(next.Output.Table)
 	if last.template != next.Template {
 		c.Causes = append(c.Causes, ofTemplate...)
 	}

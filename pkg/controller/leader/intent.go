@@ -112,7 +112,7 @@ func (w *intentWriter) sync(
 		described.Origin = w.deltas.origin(described.Position)
 	}
 
-	removed := w.addChangeLog(&described, record, output, w.revisions.withoutScopeChanges(record.Template, changes), services)
+	removed := w.addChangeLog(&described, record, w.revisions.withoutScopeChanges(record.Template, changes), services)
 	err := w.term.Record(life.untilLost, described)
 
 	// A write that fails, for example with a timeout, may still have stored both the output and the canary.
@@ -153,7 +153,6 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 func (w *intentWriter) addChangeLog(
 	described *fencing.IntentUpdate,
 	record queue.Record,
-	next *fleet.Prepared,
 	changes []render.ObjectChange,
 	services serviceChanges,
 ) access.Memory {
@@ -162,10 +161,11 @@ func (w *intentWriter) addChangeLog(
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed.Removed}
 	if described.Checksum != described.Previous {
-		difference = w.last.accessTo(next.Output, w.removed.Removed)
+		compared := w.last.compareWith(record.Output, w.removed.Removed)
+		difference = compared.access
 		unmerged := w.last.unmergedChanges(record.Objects, changes, difference.Changed)
 		causes := slices.Concat(changes, w.revisions.withoutScopeChanges(record.Template, unmerged))
-		described.Change = w.last.changeTo(record, causes, w.revisions.causesOf(w.last, record.Template))
+		described.Change = w.last.withCauses(compared.change, record, causes, w.revisions.causesOf(w.last, record.Template))
 	}
 
 	described.Change = services.addTo(described.Change, record.Output.Table)

@@ -356,6 +356,9 @@ func (l *loop) startCheck(untilDrain context.Context, effect queue.Check) {
 	if l.intent.current != nil {
 		l.store.Prepare(effect.Attempt.Objects)
 		effect.Output.Prepared.PrepareFrom(l.intent.current)
+		if !effect.Attempt.Searching {
+			l.intent.last.compareAhead(effect.Output, l.intent.removed.Removed)
+		}
 	}
 }
 
