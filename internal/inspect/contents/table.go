@@ -106,7 +106,6 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 		routes := previous.maps[path]
 		if routes == nil {
 			routes = t.newRouteMap(path, m.Entries, 0)
-		t.counts.Routes += len(t.maps[path].backends)
 		} else if !sameBackends || !slices.Equal(routes.entries, m.Entries) {
 			routes = t.newRouteMap(path, m.Entries, len(routes.backends))
 		}
@@ -253,6 +252,7 @@ func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
 
 	for path, m := range maps {
 		t.maps[path] = t.newRouteMap(path, m.Entries, 0)
+		t.counts.Routes += len(t.maps[path].backends)
 	}
 	return t
 }
