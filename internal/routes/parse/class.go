@@ -46,7 +46,12 @@ func IsDefaultClass(c *networkingv1.IngressClass) bool {
 
 // HasClass reports whether an Ingress has a served class. classes are those of the cluster.
 func HasClass(i *networkingv1.Ingress, served []string, classes []*networkingv1.IngressClass) bool {
-	return ClassOf(i).IsAmong(served, func(name string) bool {
-		return slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool { return c.Name == name && IsDefaultClass(c) })
+	return ClassOf(i).IsServed(served, classes)
+}
+
+// IsServed is HasClass for an Ingress with this class.
+func (c Class) IsServed(served []string, classes []*networkingv1.IngressClass) bool {
+	return c.IsAmong(served, func(name string) bool {
+		return slices.ContainsFunc(classes, func(other *networkingv1.IngressClass) bool { return other.Name == name && IsDefaultClass(other) })
 	})
 }
