@@ -76,11 +76,11 @@ func (c *catalog) lookup(key endpoints.Key) endpoints.Answer {
 func (c *catalog) resolve(s scope, key endpoints.Key) endpoints.Answer {
 	name := cache.NewObjectName(key.Namespace, key.Service)
 	var service *corev1.Service
-	for _, object := range s.services.objectsOf(name) {
+	for _, object := range s.services.store.objectsOf(name) {
 		service = object.(*corev1.Service)
 	}
 	var from []*discoveryv1.EndpointSlice
-	for _, object := range s.slices.objectsOf(name) {
+	for _, object := range s.slices.store.objectsOf(name) {
 		from = append(from, object.(*discoveryv1.EndpointSlice))
 	}
 	return addresses.Resolve(key, service, from, *c.reserved.Load())
@@ -120,7 +120,7 @@ func (c *catalog) setReserved(after addresses.Reserved) {
 	}
 
 	for _, s := range c.scopes {
-		for _, object := range s.slices.store.List() {
+		for _, object := range s.slices.store.all() {
 			slice := object.(*discoveryv1.EndpointSlice)
 			if before.HasForbiddenAddress(slice) || after.HasForbiddenAddress(slice) {
 				c.notify(serviceOf(slice))

@@ -31,8 +31,6 @@ const (
 	minListInterval = 250 * time.Millisecond
 	// stableAfter is how long a watch must last to reset the backoff.
 	stableAfter = 5 * time.Second
-	// byService indexes objects by the "namespace/name" of their Service.
-	byService = "service"
 )
 
 var listBackoff = backoff.Exponential{Initial: minListInterval, Max: 5 * time.Second}
@@ -46,7 +44,7 @@ type watcher struct {
 	list                pager.ListPageFunc
 	watch               func(context.Context, metav1.ListOptions) (watch.Interface, error)
 	notify              func(services ...cache.ObjectName)
-	store               cache.Indexer
+	store               objectStore
 	relistRequested     wakeup.Signal
 
 	mu      sync.Mutex
@@ -76,9 +74,6 @@ func newWatcher[List runtime.Object](client resourceClient[List], resource, name
 			defer cancel()
 			return client.List(ctx, options)
 		},
-		store: cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{
-			byService: func(object any) ([]string, error) { return []string{serviceOf(object).String()}, nil },
-		}),
 	}
 }
 
@@ -92,12 +87,6 @@ func (w *watcher) update(change func(*watchState)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	change(&w.current)
-}
-
-func (w *watcher) objectsOf(service cache.ObjectName) []any {
-	objects, err := w.store.ByIndex(byService, service.String())
-	utilruntime.Must(err)
-	return objects
 }
 
 // relist asks for a list that begins after this call, and returns its number.
@@ -188,20 +177,17 @@ func (w *watcher) listAndWatch(ctx context.Context) (stable bool, _ error) {
 
 // replace fills the cache from a list, and reports the Services whose objects were added, changed or deleted.
 func (w *watcher) replace(list runtime.Object, version string) {
-	previous := map[cache.ObjectName]any{}
-	for _, object := range w.store.List() {
-		previous[cache.MetaObjectToName(object.(metav1.Object))] = object
-	}
-
+	previous := w.store.all()
 	position := stream.Position{Observed: parseVersion(version)}
-	var objects []any
+	objects := map[cache.ObjectName]metav1.Object{}
 	var changed []cache.ObjectName
 	utilruntime.Must(meta.EachListItem(list, func(item runtime.Object) error {
 		position.Changed = max(position.Changed, parseVersion(item.(metav1.Object).GetResourceVersion()))
 		object := trim(item)
-		objects = append(objects, object)
+		name := cache.MetaObjectToName(object)
+		objects[name] = object
 		// Compare the content, because a restore of etcd can reuse a resourceVersion.
-		if name := cache.MetaObjectToName(object); reflect.DeepEqual(previous[name], object) {
+		if reflect.DeepEqual(previous[name], object) {
 			delete(previous, name)
 		} else {
 			changed = append(changed, serviceOf(object))
@@ -214,7 +200,7 @@ func (w *watcher) replace(list runtime.Object, version string) {
 		changed = append(changed, serviceOf(object))
 	}
 
-	utilruntime.Must(w.store.Replace(objects, version))
+	w.store.replace(objects)
 	w.update(func(s *watchState) { *s = watchState{started: s.started, listed: s.started, position: position} })
 	w.notify(changed...)
 }
@@ -228,13 +214,12 @@ func (w *watcher) apply(event watch.Event) {
 
 	object := trim(event.Object)
 	changed := []cache.ObjectName{serviceOf(object)}
-	if previous, exists, _ := w.store.Get(object); exists {
-		changed = append(changed, serviceOf(previous)) // a slice's label may now name another Service
-	}
+	name := cache.MetaObjectToName(object)
 	if event.Type == watch.Deleted {
-		utilruntime.Must(w.store.Delete(object))
-	} else {
-		utilruntime.Must(w.store.Update(object))
+		object = nil
+	}
+	if previous := w.store.set(name, object); previous != nil {
+		changed = append(changed, serviceOf(previous)) // a slice's label may now name another Service
 	}
 
 	w.update(func(s *watchState) { s.position = stream.Position{Observed: version, Changed: version} })
