@@ -98,8 +98,9 @@ func NewTerm(
 ) *Term {
 	t := &Term{components: components{decided: wakeup.New()}, rendering: rendering, driverDone: make(chan struct{})}
 	t.driverCtx, t.stopDriver = context.WithCancel(ctx)
+	answers := status.NewAnswerCache(r.Sender)
 	t.reporter = status.NewReporter(status.ReporterConfig{
-		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: r.Sender.Lookup,
+		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: answers.Lookup,
 		Status: status.NewLeaderTemplateWriter(status.TemplateConfig{
 			Client:   r.TemplateClient,
 			Template: template,
@@ -132,7 +133,7 @@ func NewTerm(
 	newest := cmp.Or(r.Templates.Current(), template)
 	t.fleetReporter = status.NewFleetReporter(status.FleetConfig{
 		Holder: r.Identity, PodName: r.PodName, Pods: r.Pods, Fleet: t.fleet, Recovery: t.recovery,
-		Sender: r.Sender, Endpoints: r.Sender.Lookup, EndpointChanges: r.Sender.Changes, Status: t.reporter.Status,
+		Sender: r.Sender, Endpoints: answers.Lookup, EndpointChanges: r.Sender.Changes, Status: t.reporter.Status,
 		Writer: status.ReportWriter{
 			Leases:    r.Kubernetes.CoordinationV1().Leases(template.Namespace),
 			Template:  template,
