@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -20,11 +21,17 @@ type part struct {
 	// what names the part in messages.
 	what      string
 	reference string
-	content   []byte
+	// size is the length of the content. compressed compresses it on the first call, after which the part no longer
+	// keeps the original in memory.
+	size       int
+	compressed func() []byte
 }
 
 func newPart(what string, content []byte) part {
-	return part{what: what, reference: digest(content), content: content}
+	return part{
+		what: what, reference: digest(content), size: len(content),
+		compressed: sync.OnceValue(func() []byte { return compress(content) }),
+	}
 }
 
 // parts is the encoded form of a State. It is immutable.

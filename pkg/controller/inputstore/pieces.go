@@ -100,7 +100,7 @@ type encoding struct {
 type encoder struct {
 	known  []*encoding
 	hashes queue.Hashes
-	// refusesLarge makes encode return nil instead of a new piece that may need compressing to learn whether it fits.
+	// refusesLarge makes encode return nil instead of a new piece that may not fit, and so be compressed repeatedly.
 	refusesLarge bool
 }
 
@@ -283,11 +283,11 @@ func newPiece(entries []*entry) *piece {
 
 	for {
 		p.part = newPart("the objects", encode(stored))
-		if fits(p.content) {
+		if fits(p.part) {
 			return p
 		}
 
-		byCompressedSize := len(p.content) <= maxPieceJSONBytes // compare the size whose limit is exceeded
+		byCompressedSize := p.size <= maxPieceJSONBytes // compare the size whose limit is exceeded
 		namespace := largestNamespace(stored, byCompressedSize)
 		if p.halveContent(stored, namespace) {
 			continue
@@ -305,11 +305,12 @@ func newPiece(entries []*entry) *piece {
 	}
 }
 
-func fits(content []byte) bool {
-	if len(content) > maxPieceJSONBytes {
+// fits reports whether a piece is within the limits. It compresses even a small one, which then takes far less memory.
+func fits(p part) bool {
+	if p.size > maxPieceJSONBytes {
 		return false
 	}
-	return len(content) <= maxPieceBytes || len(compress(content)) <= maxPieceBytes
+	return min(p.size, len(p.compressed())) <= maxPieceBytes
 }
 
 // largestNamespace returns the namespace whose entries take the most bytes, before or after compression.

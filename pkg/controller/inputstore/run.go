@@ -282,7 +282,7 @@ func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p pa
 		return s.secrets.Update(ctx, claimed, metav1.UpdateOptions{})
 	}
 
-	secret, err := newSecret(s.template, p.content)
+	secret, err := newSecret(s.template, p)
 	if err != nil {
 		return nil, err
 	}

@@ -30,18 +30,18 @@ func compress(content []byte) []byte {
 	w.Reset(&compressed)
 	_, _ = w.Write(content) // writing to a buffer cannot fail
 	_ = w.Close()
-	return compressed.Bytes()
+	return bytes.Clone(compressed.Bytes()) // without spare capacity, because parts keep it
 }
 
-// newSecret returns the Secret that stores content. It fails if the content is too large.
-func newSecret(template *v1alpha1.HAProxyTemplateConfig, content []byte) (*corev1.Secret, error) {
-	compressed := compress(content)
-	if len(compressed) > corev1.MaxSecretSize || len(content) > maxContentBytes {
-		return nil, fmt.Errorf("%d bytes (%d compressed) do not fit into a Secret", len(content), len(compressed))
+// newSecret returns the Secret that stores a part. It fails if the content is too large.
+func newSecret(template *v1alpha1.HAProxyTemplateConfig, p part) (*corev1.Secret, error) {
+	compressed := p.compressed()
+	if len(compressed) > corev1.MaxSecretSize || p.size > maxContentBytes {
+		return nil, fmt.Errorf("%d bytes (%d compressed) do not fit into a Secret", p.size, len(compressed))
 	}
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{
-			Name:      secretName(template, digest(content)),
+			Name:      secretName(template, p.reference),
 			Namespace: template.Namespace,
 			Labels:    map[string]string{v1alpha1.LabelInputsFor: string(template.UID)},
 			OwnerReferences: []metav1.OwnerReference{
