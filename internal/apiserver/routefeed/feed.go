@@ -80,8 +80,8 @@ type Feed struct {
 	// sources has the objects that get views, by kind.
 	sources                                                     map[string]*watchStore
 	classes, gateways, listenerSets, gatewayClasses, namespaces *watchStore
-	// viewKeys has the key of every view in the cache.
-	viewKeys sets.Set[viewKey]
+	// viewKeys has the key of every view in the cache, and waiting those of the views that are Pending or Removing.
+	viewKeys, waiting sets.Set[viewKey]
 	// oldestDeleted maps a namespace to the earliest creation time among its deleted views. If the namespace is newer than
 	// that, the cache's history has views from a deleted namespace of the same name, and must be dropped.
 	oldestDeleted map[string]time.Time
@@ -91,7 +91,8 @@ type Feed struct {
 func New(client kubernetes.Interface, dynamicClient dynamic.Interface, allowed AllowedNamespaces, all *viewfeed.Views) *Feed {
 	f := &Feed{
 		client: client, dynamic: dynamicClient, allowed: allowed, cache: all.Routes, started: time.Now(), wakeup: wakeup.New(),
-		fleets: map[types.NamespacedName]*fleet{}, viewKeys: sets.New[viewKey](), oldestDeleted: map[string]time.Time{},
+		fleets: map[types.NamespacedName]*fleet{}, viewKeys: sets.New[viewKey](), waiting: sets.New[viewKey](),
+		oldestDeleted: map[string]time.Time{},
 	}
 
 	newStore := func(kind, resource string, changed func(model.Object)) *watchStore {

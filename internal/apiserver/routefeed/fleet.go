@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -103,26 +104,36 @@ func (fl *fleet) currentLive() served.Live {
 	return live
 }
 
-// computeEntries replaces entries and scope.
+// computeEntries updates entries and scope. It returns the objects whose entry was added, changed or removed.
 //
 // The users of a recreated namespace can briefly read the ServedRoutes of the deleted one, if the watches lag or a clock
 // goes back.
-func (fl *fleet) computeEntries() {
-	fl.entries = make(map[model.Object]*served.Entry, len(fl.entries))
-	if fl.content == nil {
-		fl.scope = served.Scope{}
-		return
+func (fl *fleet) computeEntries() (changed []model.Object) {
+	var current []served.Entry
+	fl.scope = served.Scope{}
+	if fl.content != nil {
+		current = fl.content.Entries(fl.live)
+		fl.scope = fl.content.Scope
 	}
 
-	fl.scope = fl.content.Scope
-	for _, e := range fl.content.Entries(fl.live) {
+	unmatched := fl.entries
+	fl.entries = make(map[model.Object]*served.Entry, len(current))
+	for i := range current {
+		e := &current[i]
+		if !fl.mayReportOn(e.Object.Namespace) {
+			continue
+		}
 		if fl.live.UnverifiedReason != "" {
 			e.Status.State = views.RouteUnknown
 		}
-		if fl.mayReportOn(e.Object.Namespace) {
-			fl.entries[e.Object] = &e
+		if !reflect.DeepEqual(e, unmatched[e.Object]) {
+			changed = append(changed, e.Object)
 		}
+
+		fl.entries[e.Object] = e
+		delete(unmatched, e.Object)
 	}
+	return slices.AppendSeq(changed, maps.Keys(unmatched))
 }
 
 // applyObservations empties the inbox and updates the views.
@@ -156,48 +167,47 @@ func (f *Feed) refreshLive(fl *fleet) {
 		return
 	}
 
+	var changed []model.Object
 	if fl.content != nil {
 		if !fl.content.SameEntries(fl.live, before.live) {
-			fl.computeEntries()
+			changed = fl.computeEntries()
 		}
 
 		fl.content = fl.content.Advance(fl.live)
 	}
 
-	f.syncFleet(fl, &before)
+	f.syncFleet(fl, &before, changed)
 }
 
 // refreshContent applies the result of reading a checkpoint. The caller must hold f.mu.
 func (f *Feed) refreshContent(fl *fleet) {
 	before := *fl
 	fl.live = fl.currentLive()
-	fl.computeEntries()
-	f.syncFleet(fl, &before)
+	changed := fl.computeEntries()
+	f.syncFleet(fl, &before, changed)
 
 	for o := range fl.entries {
 		f.sources[o.Kind].retryIfAbsent()
 	}
 }
 
-// syncFleet sets fl.unread, and updates the views that the changes of a fleet affect.
-func (f *Feed) syncFleet(fl, before *fleet) {
+// syncFleet sets fl.unread, and updates the views that the changes of a fleet affect. changed is the result of
+// computeEntries, if that was called.
+func (f *Feed) syncFleet(fl, before *fleet, changed []model.Object) {
 	fl.unread = fl.loaded == nil && fl.observed.Status.Intent != nil
 	if fl.unread != before.unread || !reflect.DeepEqual(fl.scope, before.scope) {
 		f.syncAll() // these fields also affect the objects that have no entry in this fleet
 		return
 	}
 
-	for o := range fl.entries {
-		if !f.viewKeys.Has(viewKey{object: o}) {
-			f.sync(o)
-		}
+	// Update a waiting view even if its entry is unchanged, because its reason comes from the leader's report.
+	due := sets.New(changed...)
+	for k := range f.waiting {
+		due.Insert(k.object)
 	}
 
-	for k := range f.viewKeys {
-		// Update a waiting view even if its entry is unchanged, because its reason comes from the leader's report.
-		if isWaiting(f.cachedView(k).Status.State) || !reflect.DeepEqual(fl.entries[k.object], before.entries[k.object]) {
-			f.sync(k.object)
-		}
+	for o := range due {
+		f.sync(o)
 	}
 }
 

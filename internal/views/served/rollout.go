@@ -2,6 +2,7 @@ package served
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -52,18 +53,21 @@ func (c *Checkpoint) Replacing(previous *Checkpoint, live Live) *Checkpoint {
 		unmatched[previous.entries[i].Object] = &previous.entries[i]
 	}
 
-	// 1. Find the new and the edited objects.
-	for i := range c.entries {
-		e := &c.entries[i]
-		if e.differsFrom(unmatched[e.Object]) {
+	// 1. Find the new and the edited objects. An unchanged Entry keeps its memory, which the caller's views share.
+	next.entries = slices.Clone(c.entries)
+	for i := range next.entries {
+		e := &next.entries[i]
+		before := unmatched[e.Object]
+		if e.differsFrom(before) {
 			next.rollouts[e.Object] = started
+		} else if reflect.DeepEqual(&e.Entry, &before.Entry) {
+			e.Entry = before.Entry
 		}
 
 		delete(unmatched, e.Object)
 	}
 
 	// 2. Keep the entries of the deleted objects.
-	next.entries = slices.Clip(c.entries)
 	routesLeft := maxRemovedRoutes
 	for _, o := range slices.SortedFunc(maps.Keys(unmatched), model.ByRowName) {
 		removed := *unmatched[o]
