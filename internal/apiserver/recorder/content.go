@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha256"
@@ -132,6 +133,7 @@ func (r *contentRequest) readVerified(ctx context.Context, feed Feed, kind, obje
 // because the change log must not depend on the controller describing its own output correctly.
 func shapeOf(configuration string, files []views.ArtifactStatus) string {
 	hash := sha256.New()
+	text := bufio.NewWriter(hash)  // writing to a hash cannot fail
 	settings := sets.New[string]() // the distinct settings of the current run of server lines
 
 	// The added empty line ends a run of server lines at the end of the text.
@@ -141,13 +143,21 @@ func shapeOf(configuration string, files []views.ArtifactStatus) string {
 			continue
 		}
 
-		fmt.Fprintf(hash, "%q%s", sets.List(settings.Delete("")), line)
-		clear(settings)
+		if len(settings) == 0 {
+			_, _ = text.WriteString("[]") // most lines follow no server, and need no formatting
+		} else {
+			fmt.Fprintf(text, "%q", sets.List(settings.Delete("")))
+			clear(settings)
+		}
+
+		_, _ = text.WriteString(line)
 	}
 
 	for i := range files {
-		fmt.Fprintf(hash, "%q %q\n", files[i].Path, inventory.VersionOf(&files[i]))
+		fmt.Fprintf(text, "%q %q\n", files[i].Path, inventory.VersionOf(&files[i]))
 	}
+
+	_ = text.Flush()
 	return hex.EncodeToString(hash.Sum(nil))
 }
 
