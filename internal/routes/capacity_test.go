@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -179,35 +178,6 @@ func TestAdmit_LoweredLimitMakesNothingExpendable(t *testing.T) {
 	changes := Changes{Changed: sets.New(web), ServedRoutes: map[model.Object]int{web: 1}}
 	if got := d.Admit(in, changes, admit.DefaultStoredBytes); len(got) != 1 || got[0].Expendable {
 		t.Errorf("refused = %+v, want one that is not expendable", got)
-	}
-}
-
-// BenchmarkDecide reports the CPU time of the count and of the decision for 3,000 TLS applications that have been parsed before.
-func BenchmarkDecide(b *testing.B) {
-	in := inputOf(b, numbered(3000, "1 team-%[1]d/app app-%[1]d.example/ tls:s", ";"))
-	in.Services = slices.DeleteFunc(in.Services, func(s *corev1.Service) bool { return s.Name != "web" })
-	secret := *secretOf(b, "a/s", 2027, "*.example")
-	for _, i := range in.Ingresses {
-		secret.Namespace = i.Namespace
-		in.Secrets = append(in.Secrets, new(secret))
-	}
-
-	d := Decider{Options: optionsOf(b, "class: holdfast")}
-	result := d.Decide(in)
-
-	changes := Changes{Changed: sets.New(parse.ObjectOf(in.Ingresses[0]))}
-	for name, work := range map[string]func(){
-		"Decide": func() { d.Decide(in) },
-		"Encode": func() { EncodeOutcomes(result, StoredTemplate{}) },
-		"Admit":  func() { d.Admit(in, changes, 2*admit.DefaultStoredBytes) },
-	} {
-		b.Run(name, func(b *testing.B) {
-			start := cpuTime()
-			for b.Loop() {
-				work()
-			}
-			b.ReportMetric(float64(cpuTime()-start)/1e6/float64(b.N), "cpu-ms/op")
-		})
 	}
 }
 

@@ -10,11 +10,9 @@ import (
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
@@ -194,48 +192,5 @@ func TestAdmit_ChargesRouteBeforeItsGatewayIsMerged(t *testing.T) {
 		if refused := d.Admit(in, changes, 1<<20); len(refused) != 1 {
 			t.Errorf("%s Gateway: refused = %v, want the route", state, refused)
 		}
-	}
-}
-
-// BenchmarkNewRoute reports the CPU time to admit, decide and encode one new route among 2,000 with a wildcard certificate.
-func BenchmarkNewRoute(b *testing.B) {
-	ingresses := inputOf(b, numbered(2000, "1 team-%[1]d/app app-%[1]d.apps.example/ tls:tls", ";"))
-	ingresses.Services = slices.DeleteFunc(ingresses.Services, func(s *corev1.Service) bool { return s.Name != "web" })
-	secret := *secretOf(b, "edge/tls", 2027, "*.apps.example")
-	routes := &Input{Objects: Objects{Services: ingresses.Services}, Now: ingresses.Now}
-	routes.Secrets = append(routes.Secrets, new(secret))
-	for _, i := range ingresses.Ingresses {
-		secret.Namespace = i.Namespace
-		ingresses.Secrets = append(ingresses.Secrets, new(secret))
-	}
-
-	on := func(section, route string) string {
-		return strings.Replace(route, "name: public", "name: public, sectionName: "+section, 1)
-	}
-	routes.GatewayAPI = gatewayObjectsOf(b,
-		gatewayLine(plainListener+strings.Replace(secureListener, "443", "443, hostname: '*.apps.example'", 1)),
-		numbered(2000, on("https", routeLine("team-%[1]d/app", "app-%[1]d.apps.example", webBackend)), ""),
-		on("http", routeLine("edge/redirect", "", "filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]")))
-
-	for kind, in := range map[string]*Input{"Ingress": ingresses, "HTTPRoute": routes} {
-		b.Run(kind, func(b *testing.B) {
-			d := Decider{Options: optionsOf(b, "class: holdfast, gatewayAPI: {class: holdfast}")}
-			result := d.Decide(in)
-			if len(result.Problems) > 0 {
-				b.Fatal(result.Problems[0])
-			}
-			in.Owners = result.Owners
-			changes := Changes{Changed: sets.New(model.Object{Kind: kind, Namespace: ingresses.Ingresses[0].Namespace, Name: "app"})}
-
-			start := cpuTime()
-			for b.Loop() {
-				// The copies are parsed again.
-				ingresses.Ingresses[0] = new(*ingresses.Ingresses[0])
-				routes.GatewayAPI.Routes[0] = new(*routes.GatewayAPI.Routes[0])
-				d.Admit(in, changes, admit.DefaultStoredBytes)
-				EncodeOutcomes(d.Decide(in), StoredTemplate{})
-			}
-			b.ReportMetric(float64(cpuTime()-start)/1e6/float64(b.N), "cpu-ms/op")
-		})
 	}
 }
