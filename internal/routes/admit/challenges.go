@@ -90,7 +90,7 @@ func (h *Hosts) admitChallenges(members []*Member, problems model.Problems) {
 			case namesWildcard && h.Site(rule.Site) == nil:
 				problems.Report(rule.From, model.ReasonHostMissing, "an ACME challenge is for one host, and not for %s; name that host", host)
 			case h.isUnowned(host):
-				h.admitOnUnownedHost(claim{Rule: rule, member: m}, wildcards(), problems)
+				h.admitOnUnownedHost(claim{Rule: &rule, member: m}, wildcards(), problems)
 			case h.checkHost(m, rule, h.MayUse(m.Namespace, rule.Site), problems):
 				h.admitRule(m, rule, problems)
 			}
@@ -115,7 +115,7 @@ func (h *Hosts) admitOnUnownedHost(c claim, wildcards wildcardIndex, problems mo
 		problems.Add(h.overlapProblem(c.From, c.Site.Host, describe(name, wildcards.owners[name])))
 	case name != "":
 		problems.Add(refusalProblem(c.From, c.Site.Host))
-	case h.checkHost(m, c.Rule, h.couldGain(c), problems):
+	case h.checkHost(m, *c.Rule, h.couldGain(c), problems):
 		m.HasHost = true
 		for at := range c.Drafts {
 			m.Admitted = append(m.Admitted, &c.Drafts[at])

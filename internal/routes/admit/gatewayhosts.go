@@ -24,12 +24,13 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 	}
 
 	hasHostlessIngress := h.hasHostlessIngress()
-	copies := tableCopies{copies: map[copyKey]*model.TableCopy{}, namespaces: map[*model.Site]sets.Set[string]{}}
+	names := h.gatewayHostnames().UnsortedList()
+	copies := tableCopies{copies: make(map[copyKey]*model.TableCopy, len(h.tables)), namespaces: map[*model.Site]sets.Set[string]{}}
 
-	hosts := map[string]model.GatewayHost{}
-	// A wildcard is visited before the names below it, because hasBroader looks it up in hosts.
-	broadestFirst := func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }
-	for _, name := range slices.SortedFunc(maps.Keys(h.gatewayHostnames()), broadestFirst) {
+	hosts := make(map[string]model.GatewayHost, len(names))
+	// A wildcard is visited before the names below it, because isListed looks it up in hosts.
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	for _, name := range names {
 		// Skip the exact hosts of Ingresses. A wildcard can belong to both kinds: the Ingress's wildcard is looked up first
 		// and matches one label, so the Gateways' wildcard still gets the deeper names.
 		isWildcard := strings.HasPrefix(name, "*")
@@ -41,9 +42,11 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 		isClaimed := h.OwnerOf(name).ByRoutes
 		displacesNothing := isWildcard && len(h.sites[model.AnyHost].Routes) == 0
 		needsHost := func(table *model.TableCopy) bool { return displacesNothing || !hasOnlyChallenges(table.Routes) }
-		servesUnclaimed := !hasHostlessIngress && slices.ContainsFunc(slices.Concat(host.Tables[model.HTTP], host.Tables[model.HTTPS]), needsHost)
-		hasBroader := slices.ContainsFunc(model.Covering(name), func(broader string) bool { return hosts[broader].Host != "" })
-		if isClaimed || servesUnclaimed || hasBroader {
+		servesUnclaimed := func() bool {
+			return !hasHostlessIngress && slices.ContainsFunc(slices.Concat(host.Tables[model.HTTP], host.Tables[model.HTTPS]), needsHost)
+		}
+		isListed := func(broader string) bool { return hosts[broader].Host != "" }
+		if isClaimed || servesUnclaimed() || slices.ContainsFunc(model.Covering(name), isListed) {
 			hosts[name] = host
 		}
 		if name == model.AnyHost && hasHostlessIngress {
@@ -60,7 +63,9 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 	}
 
 	h.reportUnreachedChallenges(hosts, problems)
-	return slices.SortedFunc(maps.Values(hosts), func(a, b model.GatewayHost) int { return strings.Compare(a.Host, b.Host) })
+	sorted := slices.AppendSeq(slices.Grow([]model.GatewayHost(nil), len(hosts)), maps.Values(hosts))
+	slices.SortFunc(sorted, func(a, b model.GatewayHost) int { return strings.Compare(a.Host, b.Host) })
+	return sorted
 }
 
 // reportUnreachedChallenges reports the routes that have only challenges and no hostnames, if no host leads to them.
@@ -99,7 +104,7 @@ func (h *Hosts) hasHostlessIngress() bool {
 
 // gatewayHostnames returns the hosts and wildcards that may need tables of their own.
 func (h *Hosts) gatewayHostnames() sets.Set[string] {
-	names := sets.New[string]()
+	names := make(sets.Set[string], len(h.tables))
 	for listener := range h.gateways.Listeners {
 		names.Insert(listener.Host)
 	}
@@ -152,7 +157,7 @@ func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.P
 // which may be empty. A host without an owner of its own, such as one with only a redirect, is treated like its nearest
 // owned wildcard. A restricted host never gets the routes of a namespace that its listener refuses.
 func (h *Hosts) nearestOwner(host string) (ownedHost, owner string) {
-	for _, ownedHost = range model.Covering(host) {
+	for ownedHost = range model.CoveringSeq(host) {
 		owner = h.routesOwnerOf(ownedHost)
 		if owner != "" {
 			break
@@ -191,9 +196,13 @@ func (c tableCopies) get(key copyKey) *model.TableCopy {
 	}
 
 	table := &model.TableCopy{Name: key.site.Name, Shared: key.site.Shared}
-	for _, r := range key.site.Routes {
-		if key.selectsAllRoutes() || r.From.Namespace == key.owner || r.From.Namespace == key.gatewayNamespace {
-			table.Routes = append(table.Routes, r)
+	if key.selectsAllRoutes() {
+		table.Routes = append(table.Routes, key.site.Routes...)
+	} else {
+		for _, r := range key.site.Routes {
+			if r.From.Namespace == key.owner || r.From.Namespace == key.gatewayNamespace {
+				table.Routes = append(table.Routes, r)
+			}
 		}
 	}
 

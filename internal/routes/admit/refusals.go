@@ -16,7 +16,7 @@ import (
 
 // claim is a host or wildcard that one revision of an object asks for.
 type claim struct {
-	parse.Rule
+	*parse.Rule
 	member *Member
 	// isRendered is false for a pending revision. isAlias is true for a name of server-alias or from-to-www-redirect.
 	isRendered, isAlias bool
@@ -33,21 +33,23 @@ func claimsOf(members []*Member) []claim {
 		}
 	}
 	for _, m := range members {
-		for _, rule := range m.pendingRules() {
-			add(claim{Rule: rule, member: m})
+		pending := m.pendingRules()
+		for at := range pending {
+			add(claim{Rule: &pending[at], member: m})
 		}
 		if !m.Served {
 			continue
 		}
 
 		for _, name := range m.ServerAliases.Names {
-			add(claim{Rule: parse.Rule{Site: model.HostSite(name)}, member: m, isRendered: true, isAlias: true})
+			add(claim{Rule: &parse.Rule{Site: model.HostSite(name)}, member: m, isRendered: true, isAlias: true})
 		}
 
-		for _, rule := range m.Rules {
+		for at := range m.Rules {
+			rule := &m.Rules[at]
 			add(claim{Rule: rule, member: m, isRendered: true})
 			if m.RedirectsWWW {
-				add(claim{Rule: parse.Rule{Site: model.HostSite(wwwAliasOf(rule.Site.Host))}, member: m, isRendered: true, isAlias: true})
+				add(claim{Rule: &parse.Rule{Site: model.HostSite(wwwAliasOf(rule.Site.Host))}, member: m, isRendered: true, isAlias: true})
 			}
 		}
 	}
@@ -60,7 +62,7 @@ func challengesOf(members []*Member) (all []claim) {
 	for _, m := range members {
 		for _, rule := range m.Challenges {
 			if m.Served && rule.Claim() != "" {
-				all = append(all, claim{Rule: rule, member: m, isRendered: true, isChallenge: true})
+				all = append(all, claim{Rule: &rule, member: m, isRendered: true, isChallenge: true})
 			}
 		}
 	}
@@ -197,7 +199,7 @@ func (h *Hosts) refusals(members []*Member, wildcards wildcardIndex) map[model.A
 		return true
 	}
 
-	for _, c := range slices.Concat(h.claims, challengesOf(members)) {
+	for _, c := range append(slices.Clip(h.claims), challengesOf(members)...) {
 		host := c.Claim()
 		name := h.obstacleOf(c, wildcards)
 		if name == "" || c.KeepsOnly {

@@ -24,7 +24,7 @@ func (h *Hosts) serveTenantListeners() {
 // *.x.org of blog.
 func (h *Hosts) ListenerFor(scheme, host string) (_ model.TenantListener, found bool) {
 	var nearestOwner string
-	for _, name := range model.Covering(host) {
+	for name := range model.CoveringSeq(host) {
 		l := model.TenantListener{Listener: model.Listener{Scheme: scheme, Host: name}}
 		if h.gateways.Listeners[l.Listener] != "" {
 			return l, true

@@ -35,11 +35,13 @@ type routeReporter struct {
 	chooser
 	// unrouted has the certificates of chooser.unroutedNames, by the hostname of their listener.
 	unrouted map[string][]*Certificate
+	// prefixes has the start of the messages about each listener with routes.
+	prefixes map[model.TenantListener]error
 }
 
 // reportToRoutes gives each route the problems of the Secrets that its own hosts depend on. It must follow groupByCertificate.
 func (d *chooser) reportToRoutes() RouteReport {
-	r := routeReporter{chooser: *d, unrouted: map[string][]*Certificate{}}
+	r := routeReporter{chooser: *d, unrouted: map[string][]*Certificate{}, prefixes: map[model.TenantListener]error{}}
 	r.problems = model.Problems{}
 	for i := range d.result.Certificates {
 		c := &d.result.Certificates[i]
@@ -58,8 +60,12 @@ func (d *chooser) reportToRoutes() RouteReport {
 		}
 
 		key, _ := d.Hosts.ListenerFor(model.HTTPS, table.Name.Host)
-		if _, endsTLS := d.Listeners[key]; !endsTLS {
+		l, endsTLS := d.Listeners[key]
+		if !endsTLS {
 			continue
+		}
+		if r.prefixes[key] == nil {
+			r.prefixes[key] = model.Errorf("listener %s of %s: ", l.Name, l.Parent)
 		}
 
 		listenerOf[table.Name.Host] = key
@@ -73,6 +79,10 @@ func (d *chooser) reportToRoutes() RouteReport {
 				report.Problems = append(report.Problems, r.problems.Take(from, model.Served).Problems...)
 			}
 		}
+	}
+
+	if len(report.Listeners) <= 1 {
+		return report // no host can skip a listener
 	}
 
 	// A host skips the wildcard listener of another tenant, and then needs an entry of its own. The new entries of
@@ -101,7 +111,7 @@ func (r *routeReporter) describe(key model.TenantListener) RoutedListener {
 // reportListener reports on a route what is wrong with the certificates of one of its hosts or wildcards.
 func (r *routeReporter) reportListener(route model.Origin, key model.TenantListener, host string) {
 	l := r.Listeners[key]
-	prefix := model.Errorf("listener %s of %s: ", l.Name, l.Parent)
+	prefix := r.prefixes[key]
 	isBroad := strings.HasPrefix(host, "*")
 
 	// If some Secrets serve the host, the others do not matter. They may be those of other tenants.

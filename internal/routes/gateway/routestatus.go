@@ -14,25 +14,28 @@ import (
 )
 
 // routeStatuses returns the status of each rendered route, and then of each route whose creation is held.
-func (g *Graph) routeStatuses(outcome Outcome) (all []ObjectStatus) {
+func (g *Graph) routeStatuses(outcome Outcome) []ObjectStatus {
 	closingProblems := map[model.Object][]model.Problem{}
 	for _, p := range outcome.Problems {
 		// Skip the reasons that concern only one parent, because they would otherwise appear in the entries of all parents.
-		// Route.programming derives them for each parent.
+		// Route.appendProgramming derives them for each parent.
 		isReportedElsewhere := p.Reason == model.ReasonNotAttached || p.Reason == model.ReasonListenerClosed
 		if p.Effect >= model.Closed && !isReportedElsewhere {
 			closingProblems[p.Object] = append(closingProblems[p.Object], p)
 		}
 	}
 
+	all := make([]ObjectStatus, 0, len(g.in.Rendered.Routes))
 	heldRoutes := byObject(g.in.Held.Routes)
 	for _, r := range g.in.Rendered.Routes {
 		edit := heldRoutes[r.Object()]
 		delete(heldRoutes, r.Object()) // leaves only the routes without a rendered revision for the next loop
 		status := ObjectStatus{ObjectInfo: &cmp.Or(edit, r).ObjectInfo}
 		for _, p := range g.attach(r).parents {
-			conditions := []metav1.Condition{r.unless(accepted, p.refusal), r.unless(resolvedRefs, g.unresolved(r, outcome))}
-			g.addParent(&status, p.ref, append(conditions, r.programming(&p, edit, closingProblems[r.Object()])...))
+			const usualConditions = 3
+			conditions := make([]metav1.Condition, 0, usualConditions)
+			conditions = append(conditions, r.unless(accepted, p.refusal), r.unless(resolvedRefs, g.unresolved(r, outcome)))
+			g.addParent(&status, p.ref, r.appendProgramming(conditions, &p, edit, closingProblems[r.Object()]))
 		}
 
 		if edit != nil {
@@ -90,15 +93,15 @@ func (g *Graph) unresolved(r *Route, outcome Outcome) fault {
 	return fault{}
 }
 
-// programming returns the conditions that say whether a route works as declared. Its faults never change Accepted,
+// appendProgramming appends the conditions that say whether a route works as declared. Its faults never change Accepted,
 // because external-dns would then delete the route's DNS records. edit is the held revision, or nil.
-func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []metav1.Condition {
+func (r *Route) appendProgramming(conditions []metav1.Condition, p *parent, edit *Route, problems []model.Problem) []metav1.Condition {
 	const partiallyInvalid = string(v1.RouteConditionPartiallyInvalid)
 	if p.refusal.exists() && edit != nil {
-		return []metav1.Condition{edit.unless(programmed, heldFault)}
+		return append(conditions, edit.unless(programmed, heldFault))
 	}
 	if p.refusal.exists() {
-		return []metav1.Condition{r.unless(programmed, p.refusal)}
+		return append(conditions, r.unless(programmed, p.refusal))
 	}
 	if edit != nil {
 		fallBack := newFault(v1.RouteReasonUnsupportedValue, "Fall Back: %s", heldFault.message)
@@ -106,7 +109,7 @@ func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []
 		if at := slices.IndexFunc(problems, func(p model.Problem) bool { return p.Reason == model.ReasonAccessRuleRejected }); at >= 0 {
 			cause = faultOf(problems[at])
 		}
-		return []metav1.Condition{edit.unless(programmed, cause), edit.because(partiallyInvalid, fallBack)}
+		return append(conditions, edit.unless(programmed, cause), edit.because(partiallyInvalid, fallBack))
 	}
 
 	cause := p.unserved()
@@ -130,7 +133,7 @@ func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []
 		cause.message += "; these rules are affected: " + strings.Join(sets.List(droppedRules), ", ")
 	}
 
-	conditions := []metav1.Condition{r.unless(programmed, cause)}
+	conditions = append(conditions, r.unless(programmed, cause))
 	dropsOnlySomeRules := len(droppedRules) > 0 && len(droppedRules) < len(r.rules)
 	if hasUnsupportedRule && dropsOnlySomeRules {
 		drop := newFault(v1.RouteReasonUnsupportedValue,

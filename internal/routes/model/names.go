@@ -34,7 +34,15 @@ func WildcardOf(host string) string {
 
 // Digest returns 16 hexadecimal digits for use in names.
 func Digest(lines ...string) string {
-	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
+	text := make([]byte, 0, 1024) // on the stack
+	for at, line := range lines {
+		if at > 0 {
+			text = append(text, '\n')
+		}
+		text = append(text, line...)
+	}
+
+	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:8])
 }
 

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 )
@@ -70,21 +71,38 @@ func (s SiteName) IsMoreSpecificThan(other SiteName) bool {
 
 // Compare orders names by their stored form.
 func (s SiteName) Compare(other SiteName) int {
-	if strings.HasPrefix(s.Host, other.Host) || strings.HasPrefix(other.Host, s.Host) {
-		return strings.Compare(s.String(), other.String())
+	common := min(len(s.Host), len(other.Host))
+	if order := strings.Compare(s.Host[:common], other.Host[:common]); order != 0 {
+		return order
 	}
-	return strings.Compare(s.Host, other.Host) // this has the same result, and does not allocate
+
+	var a, b [typicalNameBytes]byte
+	return bytes.Compare(s.Append(a[:0]), other.Append(b[:0]))
 }
+
+// typicalNameBytes is the size of a buffer on the stack that holds most names.
+const typicalNameBytes = 128
 
 // String returns the stored form, which starts the keys of map rows.
 func (s SiteName) String() string {
-	switch {
-	case !s.IsTable():
+	if !s.IsTable() {
 		return s.Host
-	case s.Hostname == s.Host:
-		return s.Host + "@" + s.Scheme
 	}
-	return s.Host + "@" + s.Scheme + "@" + s.Hostname
+	return string(s.Append(make([]byte, 0, typicalNameBytes)))
+}
+
+// Append appends the stored form.
+func (s SiteName) Append(text []byte) []byte {
+	text = append(text, s.Host...)
+	if !s.IsTable() {
+		return text
+	}
+
+	text = append(append(text, '@'), s.Scheme...)
+	if s.Hostname != s.Host {
+		text = append(append(text, '@'), s.Hostname...)
+	}
+	return text
 }
 
 // ParseSiteName is the inverse of String.

@@ -214,7 +214,7 @@ func (o *Options) AssignedOwner(host string) string {
 	if len(o.HostOwners) == 0 {
 		return "" // avoids building the wildcards
 	}
-	for _, name := range model.Covering(host) {
+	for name := range model.CoveringSeq(host) {
 		if namespace := o.HostOwners[name]; namespace != "" {
 			return namespace
 		}

@@ -167,6 +167,10 @@ func (b byService[T]) add(service model.Object, host string, entry T) {
 func (b byService[T]) near(services []model.Object, site model.SiteName) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, service := range services {
+			if len(b[service]) == 0 {
+				continue // avoids building the wildcards
+			}
+
 			hosts := model.Covering(site.Host)
 			if site.IsBroadTable() {
 				hosts = slices.Sorted(maps.Keys(b[service]))

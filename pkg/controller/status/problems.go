@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -88,7 +89,7 @@ func (o *problemReporter) update(r routes.StatusReport) {
 	}
 
 	for _, other := range r.OtherKinds {
-		served[model.Object{Kind: other.Kind, Namespace: other.Namespace, Name: other.Name}] = other
+		served[other.Object] = gateway.MetadataOf(other)
 	}
 
 	problems := make(map[problemKey]*problemState, len(r.Problems))

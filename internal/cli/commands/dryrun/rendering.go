@@ -53,7 +53,7 @@ func (r *rendering) ownObjects() sets.Set[model.Object] {
 	}
 
 	for _, o := range r.OtherKinds {
-		own.Insert(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name})
+		own.Insert(o.Object)
 	}
 	return own
 }
