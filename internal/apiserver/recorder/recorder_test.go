@@ -514,6 +514,14 @@ func TestShape_IgnoresOnlyEndpoints(t *testing.T) {
 	}
 }
 
+// Stored content has shapes, which a later release compares with its own.
+func TestShape_IsStable(t *testing.T) {
+	const want = "4390cbeb9aa4d0f01d30830859df7af2d0d1b1a71087efdd649f476bb3e45882"
+	if got := shapeOf("backend b\nserver a 10.0.0.1:80 check ssl\nbackend c", nil); got != want {
+		t.Errorf("shapeOf() = %s, want %s", got, want)
+	}
+}
+
 func TestRollback_IsRecordedWithoutReorderedPointers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deploy("a")
