@@ -55,7 +55,7 @@ func (l *Ledger) countAliases(d *parse.Declaration, sign int) {
 		return
 	}
 
-	for host, routes := range d.Cost.Hosts {
+	for host, routes := range d.Cost.Hosts.All {
 		for _, account := range l.aliases[host] {
 			if account.copies(d) {
 				l.chargeCopies(account, subtract)
@@ -76,7 +76,7 @@ func (l *Ledger) aliasAccountOf(d *parse.Declaration) *aliasAccount {
 	account := &aliasAccount{namespace: d.Namespace, isShared: d.ServerAliases.IsShared, users: map[string]int{}}
 	addRoutes := func(all []*parse.Declaration) {
 		for _, other := range all {
-			account.routes = account.routes.Plus(add, other.Cost.Hosts[host])
+			account.routes = account.routes.Plus(add, other.Cost.Hosts.Of(host))
 		}
 	}
 	if account.isShared {
@@ -99,7 +99,7 @@ func (l *Ledger) chargeCopies(account *aliasAccount, sign int) {
 
 // copiedRoutes returns, for a message, how many routes the aliases of a counted declaration's namespace add because of it.
 func (l *Ledger) copiedRoutes(d *parse.Declaration) (routes int) {
-	for host, own := range d.Cost.Hosts {
+	for host, own := range d.Cost.Hosts.All {
 		for _, account := range l.aliases[host] {
 			switch {
 			case account.namespace != d.Namespace:

@@ -1,6 +1,10 @@
 package parse
 
 import (
+	"maps"
+	"slices"
+	"strings"
+
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -15,6 +19,32 @@ type HostCost struct{ All, Lasting CopyCost }
 // Plus returns c + times * other.
 func (c HostCost) Plus(times int, other HostCost) HostCost {
 	return HostCost{All: c.All.plus(times, other.All), Lasting: c.Lasting.plus(times, other.Lasting)}
+}
+
+// HostCosts has the costs of an Ingress, sorted by host. Most have one host, for which a map would take a kilobyte more.
+type HostCosts []namedHostCost
+
+type namedHostCost struct {
+	host string
+	cost HostCost
+}
+
+// All yields each host with its cost.
+func (c HostCosts) All(yield func(string, HostCost) bool) {
+	for _, named := range c {
+		if !yield(named.host, named.cost) {
+			return
+		}
+	}
+}
+
+// Of returns the cost of a host, which is zero if the Ingress has no routes on it.
+func (c HostCosts) Of(host string) HostCost {
+	at, found := slices.BinarySearchFunc(c, host, func(named namedHostCost, host string) int { return strings.Compare(named.host, host) })
+	if !found {
+		return HostCost{}
+	}
+	return c[at].cost
 }
 
 // CopyCost is the cost of one copy of some routes, without the name of the alias.
@@ -41,7 +71,7 @@ func (c CopyCost) Times(aliases, nameBytes int) Size {
 }
 
 // hostCostsOf returns Cost.Hosts. lastingRules are the rules whose routes count as lasting.
-func hostCostsOf(d *Declaration, lastingRules []Rule, options *Options) map[string]HostCost {
+func hostCostsOf(d *Declaration, lastingRules []Rule, options *Options) HostCosts {
 	if d.AsIngress == nil {
 		return nil
 	}
@@ -62,7 +92,11 @@ func hostCostsOf(d *Declaration, lastingRules []Rule, options *Options) map[stri
 	}
 
 	delete(costs, model.AnyHost)
-	return costs
+	list := make(HostCosts, 0, len(costs))
+	for _, host := range slices.Sorted(maps.Keys(costs)) {
+		list = append(list, namedHostCost{host: host, cost: costs[host]})
+	}
+	return list
 }
 
 // copyCostOf measures the rows of a rule. Its backends and the settings of its Ingress are not copied.

@@ -19,7 +19,7 @@ type Cost struct {
 	Challenges []string
 	Lasting    Size
 	// Hosts has what each alias of a host adds for the routes of this Ingress. It is not part of Size.
-	Hosts map[string]HostCost
+	Hosts HostCosts
 }
 
 // ChallengeSize returns the part of Size that the ACME challenges take.
