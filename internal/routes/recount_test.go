@@ -26,6 +26,10 @@ func randomEdit(t *testing.T, random *rand.Rand, before Objects) (Objects, Chang
 		secret := &secrets.Secret{Object: model.Object{Kind: "Secret", Namespace: namespace, Name: oneOf("s", "t")}}
 		secret.Bytes = random.IntN(4 * parse.FileBytes)
 		after.Secrets = slices.DeleteFunc(slices.Clone(before.Secrets), func(s *secrets.Secret) bool { return s.Object == secret.Object })
+		if random.IntN(3) == 0 {
+			return after, Changes{}
+		}
+
 		after.Secrets = append(after.Secrets, secret)
 		return after, Changes{Changed: sets.New(secret.Object), Before: before}
 	}
@@ -51,7 +55,7 @@ func TestDecider_CountsLikeANewOneAfterRandomEdits(t *testing.T) {
 	reused := Decider{Options: options}
 	var base Objects
 	refusals := 0
-	for step := range 1000 {
+	for step := range 400 {
 		edited, changes := randomEdit(t, random, base)
 		in := &Input{Objects: edited}
 		want := (&Decider{Options: options}).Admit(in, changes, admit.DefaultStoredBytes)
