@@ -54,11 +54,14 @@ type routeMap struct {
 }
 
 // choices returns the first choice for the key of each route. path is that of the map.
-func (m *routeMap) choices(path string) map[string]rows.Choice {
-	all := make(map[string]rows.Choice, len(m.backends))
+func (m *routeMap) choices(path string) map[string]rows.Choice { return m.choicesOf(path, m.backends) }
+
+// choicesOf is like choices, for a part of m.backends.
+func (m *routeMap) choicesOf(path string, backends map[string]string) map[string]rows.Choice {
+	all := make(map[string]rows.Choice, len(backends))
 	for _, entry := range slices.Backward(m.entries) {
 		for key, choice := range rows.NamedChoices(path, entry) {
-			if m.backends[key] != "" {
+			if backends[key] != "" {
 				all[key] = choice
 			}
 		}
@@ -249,6 +252,7 @@ func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
 
 	for path, m := range maps {
 		t.maps[path] = t.newRouteMap(path, m.Entries, 0)
+		t.counts.Routes += len(t.maps[path].backends)
 	}
 	return t
 }
