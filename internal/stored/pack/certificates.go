@@ -42,11 +42,7 @@ func isPackable(a *checkpoint.Artifact) bool {
 	if a.Descriptor != checkpoint.NewArtifact(checkpoint.Certificate, a.Path, nil).Descriptor || !isValidPath(a.Path) {
 		return false
 	}
-
-	// The key usually comes last, and testing that is much faster than searching the certificates before it.
-	const keyMark = "PRIVATE KEY-----"
-	hasKey := bytes.HasSuffix(a.Content, []byte(keyMark+"\n")) || bytes.Contains(a.Content, []byte(keyMark))
-	return hasKey && entryBytes(a) <= MaxBytes
+	return entryBytes(a) <= MaxBytes && bytes.Contains(a.Content, []byte("PRIVATE KEY-----"))
 }
 
 func isValidPath(path string) bool {
