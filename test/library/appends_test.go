@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
@@ -99,5 +100,17 @@ func TestIngressLibrary_AppendedRootNeverServesAdmin(t *testing.T) {
 				t.Errorf("in the end, / has status %d and /admin %d, want 200 and %d", root, admin, tc.want)
 			}
 		})
+	}
+}
+
+// Any other use would make the agent replace these maps for every new host.
+func TestIngressLibrary_HostMapsAreLookedUpInTrees(t *testing.T) {
+	outputs := map[string]*checkpoint.Output{"Ingresses": renderObjects(t, "").Output, "Gateways": renderEdited(t, withGatewayAPI(t), "").Output}
+	for name, output := range outputs {
+		for _, file := range []string{"maps/hosts.map", "maps/tls.map"} {
+			if !syntax.UsesMapOnlyWith(string(output.Configuration), file, []string{"map_str", "map_beg"}) {
+				t.Errorf("%s: %s is not only used with map_str and map_beg", name, file)
+			}
+		}
 	}
 }
