@@ -11,6 +11,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -38,7 +39,7 @@ func TestFeed_UpdatedViewsEqualRecomputedOnes(t *testing.T) {
 			case action == 3:
 				observed.Pods = append(observed.Pods[:0:0], readyPod("proxy", observed.Intent.Checksum))
 			case action == 4:
-				observed.ReportExpired = !observed.ReportExpired
+				observed.Report = &fleetstatus.LeaderReport{Held: []fleetstatus.HeldChange{{Input: "ingresses web/" + name}}}
 			default:
 				observed.Unconfirmed = !observed.Unconfirmed
 			}
@@ -59,8 +60,8 @@ func TestFeed_UpdatedViewsEqualRecomputedOnes(t *testing.T) {
 func TestFeed_UnchangedEntrySharesMemoryWithItsView(t *testing.T) {
 	run(t, "", func(w *world) {
 		shop := w.apply("web/shop", "edge", "")
-		w.observe("edge", w.store("edge", "first", shop))
-		w.observe("edge", w.store("edge", "second", shop, w.apply("web/blog", "edge", "")))
+		w.observe("edge", w.store("edge", "1", shop))
+		w.deploy(w.store("edge", "2", shop, w.apply("web/blog", "edge", "")), "1;2 web/blog")
 
 		w.mu.Lock()
 		defer w.mu.Unlock()
