@@ -1,6 +1,8 @@
 package render
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"regexp"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
 // AllowedEnvVars are the environment variables that a configuration may read. The manifests set
@@ -42,10 +45,20 @@ var (
 func (r *Renderer) validateConfiguration(text []byte) *Error {
 	section := ""
 	defaultPath := false
+	isPlain := isPlainText(text)
+	unchangedBytes := bytediff.CommonPrefix(text, r.lastConfiguration)
+	lineEnd := 0
 	problem := validateLines(configTemplate, text, func(line string) *Error {
+		lineEnd += len(line) + len("\n")
+		if !isPlain {
+			if problem := validateText(line); problem != nil {
+				return problem
+			}
+		}
+
 		directive := syntax.Keyword(line)
-		if problem := validateText(line); problem != nil || directive == "" {
-			return problem
+		if directive == "" {
+			return nil
 		}
 		if syntax.StartsSection(directive) {
 			section = directive
@@ -59,6 +72,11 @@ func (r *Renderer) validateConfiguration(text []byte) *Error {
 		}
 		if section == "global" && slices.Contains(processDirectives, directive) {
 			return renderFailed(directive, "this directive is not allowed because HAProxy would fail to start or reload in its unprivileged container")
+		}
+
+		// The remaining checks are slow, and depend only on the line. Most rules precede the backends, and never change.
+		if lineEnd <= unchangedBytes {
+			return nil
 		}
 		if problem := validateInlineKeys(line); problem != nil {
 			return problem
@@ -147,7 +165,8 @@ func validateFile(path string, family checkpoint.Family, files map[string][]byte
 
 	// Certificates are stored as bytes and validated by HAProxy, unless an ACL or a map loads them.
 	isCertificate := family == checkpoint.Certificate
-	if (isUnchanged || isCertificate) && !hasLongLine(content) || isCertificate && len(limits().uses) == 0 {
+	hasValidText := isUnchanged || isCertificate || isPlainText(content)
+	if hasValidText && !hasLongLine(content) || isCertificate && len(limits().uses) == 0 {
 		return nil
 	}
 
@@ -187,12 +206,41 @@ func validateLines(name string, text []byte, check func(line string) *Error) *Er
 	return nil
 }
 
-// validateText rejects control characters and "<no value>", which text/template prints for nil.
+// noValue is what text/template prints for nil.
+const noValue = "<no value>"
+
+// isPlainText reports whether text is certain to be valid UTF-8, and validateText to accept each of its lines. It is much
+// faster than checking them one by one.
+func isPlainText(text []byte) bool {
+	if bytes.Contains(text, []byte(noValue)) {
+		return false
+	}
+
+	for len(text) > 0 {
+		if len(text) >= 8 && arePrintable(binary.LittleEndian.Uint64(text)) {
+			text = text[8:]
+		} else if c := text[0]; (' ' <= c && c <= '~') || c == '\n' || c == '\t' {
+			text = text[1:]
+		} else {
+			return false
+		}
+	}
+	return true
+}
+
+// arePrintable reports whether eight bytes are all between ' ' and '~'. A lower byte gets its high bit from the
+// subtraction, and a higher byte has it already or gets it from the addition.
+func arePrintable(word uint64) bool {
+	const eachByte = 0x0101010101010101
+	return (word|(word-' '*eachByte)|(word+eachByte))&(0x80*eachByte) == 0
+}
+
+// validateText rejects control characters and noValue.
 func validateText(line string) *Error {
 	switch {
 	case hasControl(strings.TrimSuffix(line, "\r")):
 		return renderFailed("", "the line contains a control character")
-	case strings.Contains(line, "<no value>"):
+	case strings.Contains(line, noValue):
 		return renderFailed("", "the template printed a null value")
 	}
 	return nil

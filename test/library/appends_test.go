@@ -9,11 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -74,9 +75,9 @@ func TestIngressLibrary_AppendedRootNeverServesAdmin(t *testing.T) {
 			p.objects += tc.added
 			after := p.render()
 
-			ops, _ := plan.DiffOperations(before.Plan, after.Plan)
-			replaces := slices.ContainsFunc(ops, func(op plan.Operation) bool {
-				return op.Kind != plan.OpMapAdd && (op.Path == "maps/prefix.map" || op.Path == "maps/settings.map")
+			ops, _ := runtimeops.Diff(before.Plan, after.Plan)
+			replaces := slices.ContainsFunc(ops, func(op runtimeops.Operation) bool {
+				return op.Kind != runtimeops.OpMapAdd && (op.Path == "maps/prefix.map" || op.Path == "maps/settings.map")
 			})
 			if replaces != tc.replaces {
 				t.Errorf("replaces a large map: %t, want %t: %+v", replaces, tc.replaces, ops)
@@ -88,7 +89,7 @@ func TestIngressLibrary_AppendedRootNeverServesAdmin(t *testing.T) {
 			}
 			client := p.mapClient(after)
 			for _, op := range ops {
-				if _, err := client.Run(t.Context(), []plan.Operation{op}); err != nil {
+				if _, err := client.Run(t.Context(), []runtimeops.Operation{op}); err != nil {
 					t.Fatal(err)
 				}
 				if got := status("/admin"); got != http.StatusNotFound && got != tc.want {
@@ -99,5 +100,17 @@ func TestIngressLibrary_AppendedRootNeverServesAdmin(t *testing.T) {
 				t.Errorf("in the end, / has status %d and /admin %d, want 200 and %d", root, admin, tc.want)
 			}
 		})
+	}
+}
+
+// Any other use would make the agent replace these maps for every new host.
+func TestIngressLibrary_HostMapsAreLookedUpInTrees(t *testing.T) {
+	outputs := map[string]*checkpoint.Output{"Ingresses": renderObjects(t, "").Output, "Gateways": renderEdited(t, withGatewayAPI(t), "").Output}
+	for name, output := range outputs {
+		for _, file := range []string{"maps/hosts.map", "maps/tls.map"} {
+			if !syntax.UsesMapOnlyWith(string(output.Configuration), file, []string{"map_str", "map_beg"}) {
+				t.Errorf("%s: %s is not only used with map_str and map_beg", name, file)
+			}
+		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeops"
 )
 
 // maxRowBytes limits one line of a map file or of a CLI response.
@@ -56,13 +56,18 @@ func (r mapRow) cut() (key, value []byte) {
 	return r[:end], bytes.Trim(r[end:], " \t")
 }
 
-// blanks are the characters that HAProxy trims from keys and values.
-const blanks = " \t\r"
+// trimBlanks removes the characters that HAProxy trims from keys and values.
+func trimBlanks(line []byte) []byte {
+	if len(line) > 0 && line[0] > ' ' && line[len(line)-1] > ' ' {
+		return line // Fast path for nearly all rows.
+	}
+	return bytes.Trim(line, " \t\r")
+}
 
 // parseFileRow parses one line of a map file as HAProxy does. It returns false for blank lines and
 // comments.
 func parseFileRow(line []byte) (mapRow, bool) {
-	line = bytes.Trim(line, blanks)
+	line = trimBlanks(line)
 	return line, len(line) > 0 && line[0] != '#'
 }
 
@@ -70,7 +75,7 @@ func parseFileRow(line []byte) (mapRow, bool) {
 // with.
 func parseWorkerRow(line []byte) (mapRow, bool) {
 	_, line, ok := bytes.Cut(line, []byte(" "))
-	return bytes.Trim(line, blanks), ok
+	return trimBlanks(line), ok
 }
 
 // compareRows compares a file with the worker's rows in order, because order and duplicates affect
@@ -179,7 +184,7 @@ func (c *Client) isUnusedMap(file string) bool {
 }
 
 // updateMap runs a map operation. Each takes effect atomically.
-func (c *Client) updateMap(ctx context.Context, op plan.Operation) error {
+func (c *Client) updateMap(ctx context.Context, op runtimeops.Operation) error {
 	id, err := c.mapID(ctx, op.Path)
 	if err != nil {
 		if c.isUnusedMap(op.Path) {
@@ -189,18 +194,21 @@ func (c *Client) updateMap(ctx context.Context, op plan.Operation) error {
 	}
 
 	switch op.Kind {
-	case plan.OpMapReplace, plan.OpMapMerge:
+	case runtimeops.OpMapReplace, runtimeops.OpMapMerge:
 		content, err := c.Root.ReadFile(op.Path)
-		if err == nil && op.Kind == plan.OpMapMerge {
+		if err == nil && op.Kind == runtimeops.OpMapMerge {
 			content, err = c.mergeRows(ctx, id, content)
 		}
 		if err != nil {
 			return err
 		}
+		if c.isUnordered(op.Path) {
+			return c.updateUnordered(ctx, id, content)
+		}
 		return c.replaceMap(ctx, id, content)
-	case plan.OpMapSet:
+	case runtimeops.OpMapSet:
 		return c.exec(ctx, "set map "+id+" "+escapeArg(op.Key)+" "+escapeArg(op.Value))
-	case plan.OpMapDelete:
+	case runtimeops.OpMapDelete:
 		return c.exec(ctx, "del map "+id+" "+escapeArg(op.Key))
 	}
 
