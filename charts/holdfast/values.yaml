@@ -6,6 +6,10 @@ mode: full
 # namespaces that get a fleet (default `[edge]`). Missing fleet namespaces are created.
 namespaces: null
 
+# `standard` holds about 3,000 applications in each fleet, and `large` about 8,000. `large` also raises the memory
+# requests and limits that are too low for that. Read `docs/tasks/capacity.md` before you lower it again.
+capacity: standard
+
 # Labels of the fleets' namespaces, such as the one that makes a load balancer inject a readiness gate.
 # The setup Job also adds them to an existing namespace, and never removes one.
 namespaceLabels: {}

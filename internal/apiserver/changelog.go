@@ -73,14 +73,15 @@ func (o *Options) newRecorder(cluster *restclient.Config, caches *viewfeed.Views
 		return nil, fmt.Errorf("creating the change log's client: %w", err)
 	}
 	return recorder.New(recorder.Config{
-		Secrets:    secrets,
-		Leases:     client.CoordinationV1().Leases(o.ChangeLog.Namespace),
-		Namespaces: client.CoreV1().Namespaces(),
-		Served:     o.Namespaces,
-		Limits:     o.ChangeLog.Limits,
-		KeyFile:    o.ChangeLog.KeyFile,
-		Cache:      caches.Records,
-		Output:     os.Stdout,
-		Metrics:    reg,
+		Secrets:     secrets,
+		Leases:      client.CoordinationV1().Leases(o.ChangeLog.Namespace),
+		Namespaces:  client.CoreV1().Namespaces(),
+		Served:      o.Namespaces,
+		Limits:      o.ChangeLog.Limits,
+		LargeFleets: o.LargeFleets,
+		KeyFile:     o.ChangeLog.KeyFile,
+		Cache:       caches.Records,
+		Output:      os.Stdout,
+		Metrics:     reg,
 	}), nil
 }

@@ -65,6 +65,8 @@ type Options struct {
 	// Active configures the election of the active replica.
 	Active    active.Settings
 	ChangeLog ChangeLogOptions
+	// LargeFleets raises the limits of ServedRoutes and change records, which bound the memory.
+	LargeFleets bool
 	// ShutdownDelay is how long requests are still accepted after SIGTERM.
 	ShutdownDelay time.Duration
 }
@@ -109,6 +111,8 @@ func (o *Options) AddFlags(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&o.RouteFleets, "route-fleets", o.RouteFleets,
 		"Comma-separated list of the fleets that may report on Ingresses and routes: FLEET_NAMESPACE for all namespaces, or FLEET_NAMESPACE=NAMESPACE for one. If empty, no ServedRoutes are served.")
 	o.Active.AddFlags(fs)
+	fs.BoolVar(&o.LargeFleets, "large-fleets", false,
+		"raise the size limits of ServedRoutes and change records for fleets with the capacity Large; needs 2.5 times the memory")
 	o.ChangeLog.addFlags(fs)
 	fs.DurationVar(&o.ShutdownDelay, "shutdown-delay-duration", o.ShutdownDelay,
 		"How long to keep serving requests after a termination signal. The readiness check fails during this time.")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/routefeed"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/registry"
 	"github.com/holdfast-project/holdfast/pkg/registry/servedroute"
 )
@@ -36,7 +37,12 @@ func (o *Options) newRouteFeed(cluster *restclient.Config, caches *viewfeed.View
 	if err != nil {
 		return nil, fmt.Errorf("creating the client for the Gateway API: %w", err)
 	}
-	return routefeed.New(client, dynamicClient, allowed, caches), nil
+
+	feed := routefeed.New(client, dynamicClient, allowed, caches)
+	if o.LargeFleets {
+		feed.Limits = served.Large
+	}
+	return feed, nil
 }
 
 // routeStorage returns the storage for ServedRoutes. A view is in a tenant's namespace, but any fleet may contribute to

@@ -7,7 +7,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // certificate implements the "certificate" template function. It adds a certificate file whose
@@ -42,8 +41,8 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 	}
 
 	// Count this certificate too, and leave room for the main configuration.
-	if files := len(r.files) + len(r.addedCerts) + 1; files >= plan.MaxFiles {
-		return "", tooLarge("%d files exceed the limit of %d", files+1, plan.MaxFiles)
+	if files := len(r.files) + len(r.addedCerts) + 1; files >= r.limits().Files {
+		return "", tooLarge("%d files exceed the limit of %d", files+1, r.limits().Files)
 	}
 
 	r.addedCerts[path] = pair.PEM

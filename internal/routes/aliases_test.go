@@ -76,7 +76,7 @@ func TestAdmit_NamespaceWithAliasesAtItsLimit(t *testing.T) {
 		d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 3}}}")}
 		in := inputWithAliases(t, "1 a/site x.example/; 2 a/new "+added, "a.example,b.example")
 		changes := Changes{Changed: sets.New(model.Object{Kind: model.KindIngress, Namespace: "a", Name: "new"})}
-		if refused := d.Admit(in, changes, admit.DefaultStoredBytes); (len(refused) > 0) != wantRefused {
+		if refused := d.Admit(in, changes, admit.Standard); (len(refused) > 0) != wantRefused {
 			t.Errorf("%s: refused = %v, want %t", added, refused, wantRefused)
 		}
 	}

@@ -26,7 +26,7 @@ func applyEdit(d *Decider, in *Input, at int, edit *networkingv1.Ingress) (_ *Re
 	next.Ingresses = slices.Clone(in.Ingresses)
 	next.Ingresses[at] = edit
 	changes := Changes{Changed: sets.New(parse.ObjectOf(edit)), Before: Objects{Ingresses: in.Ingresses[at : at+1]}}
-	if refused := d.Admit(&next, changes, admit.DefaultStoredBytes); len(refused) > 0 {
+	if refused := d.Admit(&next, changes, admit.Standard); len(refused) > 0 {
 		cause = refused[0].Problems[0].Text()
 		next.Ingresses = in.Ingresses
 		next.Held.Ingresses = []*networkingv1.Ingress{edit}
@@ -153,7 +153,7 @@ func TestAdmit_RefusesTyposForTheirSizeFirst(t *testing.T) {
 	}
 
 	var got []model.Reason
-	for _, refusal := range d.Admit(in, changes, admit.DefaultStoredBytes) {
+	for _, refusal := range d.Admit(in, changes, admit.Standard) {
 		got = append(got, refusal.Problems[0].Reason)
 	}
 	if want := []model.Reason{model.ReasonWouldBreakPath, model.ReasonCapacityExceeded}; !slices.Equal(got, want) {

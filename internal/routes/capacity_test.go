@@ -111,7 +111,7 @@ func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
 			}
 		}
 
-		refused := d.Admit(&Input{Objects: Objects{Ingresses: slices.Collect(maps.Values(candidate))}}, changes, 256<<10)
+		refused := d.Admit(&Input{Objects: Objects{Ingresses: slices.Collect(maps.Values(candidate))}}, changes, admit.Capacity{StoredBytes: 256 << 10})
 		for _, o := range refused {
 			changes.Changed.Delete(o.From.Object)
 		}
@@ -147,7 +147,7 @@ func TestAdmit_ServedIngressesGoFirst(t *testing.T) {
 	older := model.Object{Kind: "Ingress", Namespace: "a", Name: "older"}
 	changes := Changes{Changed: sets.New(older, older.Sibling("Ingress", "b"), older.Sibling("Ingress", "c"))}
 	changes.ServedRoutes = map[model.Object]int{older.Sibling("Ingress", "b"): 1, older.Sibling("Ingress", "c"): 1}
-	got := d.Admit(inputOf(t, "1 a/older x.example/; 2 a/b x.example/b; 3 a/c x.example/c"), changes, admit.DefaultStoredBytes)
+	got := d.Admit(inputOf(t, "1 a/older x.example/; 2 a/b x.example/b; 3 a/c x.example/c"), changes, admit.Standard)
 	if len(got) != 1 || got[0].From.Object != older || got[0].State != model.OverCapacity {
 		t.Errorf("refused = %v, want only %s", got, older)
 	}
@@ -164,7 +164,7 @@ func TestAdmit_OnlySourceOfServedTLSNameIsNotExpendable(t *testing.T) {
 				i.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{"x.example"}, SecretName: "s"}}
 			}
 		}
-		if got := d.Admit(in, changes, admit.DefaultStoredBytes); len(got) != 1 || got[0].Expendable != webHasTLS {
+		if got := d.Admit(in, changes, admit.Standard); len(got) != 1 || got[0].Expendable != webHasTLS {
 			t.Errorf("refused = %+v, want one with Expendable %t", got, webHasTLS)
 		}
 	}
@@ -177,7 +177,7 @@ func TestAdmit_LoweredLimitMakesNothingExpendable(t *testing.T) {
 	in := inputOf(t, "1 a/web x.example/")
 	in.Ingresses[0].Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{"x.example", "y.example", "z.example"}, SecretName: "s"}}
 	changes := Changes{Changed: sets.New(web), ServedRoutes: map[model.Object]int{web: 1}}
-	if got := d.Admit(in, changes, admit.DefaultStoredBytes); len(got) != 1 || got[0].Expendable {
+	if got := d.Admit(in, changes, admit.Standard); len(got) != 1 || got[0].Expendable {
 		t.Errorf("refused = %+v, want one that is not expendable", got)
 	}
 }
@@ -199,7 +199,7 @@ func BenchmarkDecide(b *testing.B) {
 	for name, work := range map[string]func(){
 		"Decide": func() { d.Decide(in) },
 		"Encode": func() { EncodeOutcomes(result, StoredTemplate{}) },
-		"Admit":  func() { d.Admit(in, changes, 2*admit.DefaultStoredBytes) },
+		"Admit":  func() { d.Admit(in, changes, admit.Capacity{StoredBytes: 2 * admit.DefaultStoredBytes}) },
 	} {
 		b.Run(name, func(b *testing.B) {
 			start := cpuTime()
@@ -266,7 +266,7 @@ func TestAdmit_AfterRollbackOnlyGrownNamespaceLosesObjects(t *testing.T) {
 			}
 
 			got := map[string]bool{}
-			for _, refusal := range d.Admit(in, changes, 400<<10) {
+			for _, refusal := range d.Admit(in, changes, admit.Capacity{StoredBytes: 400 << 10}) {
 				got[refusal.From.Namespace+"/"+strings.TrimRight(refusal.From.Name, "0123456789")] = refusal.Expendable
 			}
 			if !maps.Equal(got, tc.want) {

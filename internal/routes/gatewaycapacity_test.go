@@ -89,7 +89,7 @@ func TestAdmit_RoutesAndGateways(t *testing.T) {
 		}
 		changes.Before.GatewayAPI = gatewayObjectsOf(t, before...)
 
-		refused := d.Admit(&Input{Objects: Objects{GatewayAPI: gatewayObjectsOf(t, slices.Sorted(maps.Values(candidate))...)}}, changes, 192<<10)
+		refused := d.Admit(&Input{Objects: Objects{GatewayAPI: gatewayObjectsOf(t, slices.Sorted(maps.Values(candidate))...)}}, changes, admit.Capacity{StoredBytes: 192 << 10})
 		for _, o := range refused {
 			changes.Changed.Delete(o.From.Object)
 		}
@@ -191,7 +191,7 @@ func TestAdmit_ChargesRouteBeforeItsGatewayIsMerged(t *testing.T) {
 	route := Objects{GatewayAPI: gatewayObjectsOf(t, routeLine("small/large", "a.org, b.org, c.org", webBackend))}
 	changes := Changes{Changed: sets.New(route.GatewayAPI.Routes[0].Object())}
 	for state, in := range map[string]*Input{"waiting": {Objects: route, Waiting: parent}, "held": {Objects: route, Held: parent}} {
-		if refused := d.Admit(in, changes, 1<<20); len(refused) != 1 {
+		if refused := d.Admit(in, changes, admit.Capacity{StoredBytes: 1 << 20}); len(refused) != 1 {
 			t.Errorf("%s Gateway: refused = %v, want the route", state, refused)
 		}
 	}
@@ -232,7 +232,7 @@ func BenchmarkNewRoute(b *testing.B) {
 				// The copies are parsed again.
 				ingresses.Ingresses[0] = new(*ingresses.Ingresses[0])
 				routes.GatewayAPI.Routes[0] = new(*routes.GatewayAPI.Routes[0])
-				d.Admit(in, changes, admit.DefaultStoredBytes)
+				d.Admit(in, changes, admit.Standard)
 				EncodeOutcomes(d.Decide(in), StoredTemplate{})
 			}
 			b.ReportMetric(float64(cpuTime()-start)/1e6/float64(b.N), "cpu-ms/op")

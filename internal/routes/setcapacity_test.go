@@ -93,7 +93,7 @@ func TestAdmit_ListenerSets(t *testing.T) {
 
 			d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, limits: {namespaces: {'*': {routes: 100}}}")}
 			var got []string
-			for _, refusal := range d.Admit(in, changes, admit.DefaultStoredBytes) {
+			for _, refusal := range d.Admit(in, changes, admit.Standard) {
 				got = append(got, refusal.From.Name)
 				t.Log(refusal.Problems[0])
 			}
@@ -192,7 +192,7 @@ func TestAdmit_LimitsSecretsThatOnlyOtherNamespacesUse(t *testing.T) {
 
 			d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, limits: {namespaces: {'*': {routes: 100}}}")}
 			refused := map[string]sets.Set[string]{"Secret": {}, model.KindGrant: {}}
-			for _, refusal := range d.Admit(in, changes, admit.DefaultStoredBytes) {
+			for _, refusal := range d.Admit(in, changes, admit.Standard) {
 				refused[refusal.From.Kind].Insert(refusal.From.Name)
 			}
 			if len(refused["Secret"]) != tc.refusedSecrets || len(refused[model.KindGrant]) != tc.refusedGrants {

@@ -170,7 +170,7 @@ func BenchmarkRender_ListenerSets(b *testing.B) {
 			for b.Loop() {
 				mustRender(b, renderer, snapshot, render.Options{Owners: first.Owners, Certificates: first.ServedCertificates})
 			}
-			b.ReportMetric(100*first.Usage.Fullness(admit.DefaultStoredBytes), "%full")
+			b.ReportMetric(100*first.Usage.Fullness(admit.Standard), "%full")
 		})
 	}
 }

@@ -44,7 +44,7 @@ func loadView(t *testing.T, out *render.RenderedOutput, replacements ...string) 
 		}
 		all = append(all, views.Certificate{Path: a.Path, Fingerprint: a.Path, NotAfter: metav1.NewTime(time.Unix(1, 0))})
 	}
-	c, err := served.Load(out.Checksum(), files, all)
+	c, err := served.Standard.Load(out.Checksum(), files, all)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestView_CountsExpiryOfClientCAs(t *testing.T) {
 					all = append(all, views.Certificate{Path: a.Path, Fingerprint: path.Ext(a.Path), NotAfter: metav1.Unix(at, 0)})
 				}
 			}
-			c, err := served.Load(out.Checksum(), files, all)
+			c, err := served.Standard.Load(out.Checksum(), files, all)
 			if err != nil {
 				t.Fatal(err)
 			}

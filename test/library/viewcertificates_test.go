@@ -32,7 +32,7 @@ func statusAfterExpiry(t *testing.T, out *render.RenderedOutput, name, prefix st
 		all = append(all, c)
 	}
 
-	c, err := served.Load(out.Checksum(), files, all)
+	c, err := served.Standard.Load(out.Checksum(), files, all)
 	if err != nil {
 		t.Fatal(err)
 	}

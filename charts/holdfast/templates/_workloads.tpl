@@ -130,10 +130,36 @@ OOM-killed. Arguments: values, and perGiB, the MiB that Go may use of each GiB.
 */}}
 {{- define "holdfast.goMemoryLimit" }}
 {{- with dig "limits" "memory" "" (.values.resources | default dict) }}
+{{- divf (mulf (include "holdfast.bytes" .) $.perGiB) 1073741824 | int }}MiB
+{{- else }}off
+{{- end }}
+{{- end }}
+
+{{- /* The number of bytes in a quantity. */}}
+{{- define "holdfast.bytes" }}
 {{- $unit := regexFind "[kKMGT]i?$" (toString .) }}
 {{- $bytes := get (dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776) $unit }}
-{{- divf (mulf (trimSuffix $unit (toString .)) $bytes $.perGiB) 1073741824 | int }}MiB
-{{- else }}off
+{{- mulf (trimSuffix $unit (toString .)) $bytes | int64 }}
+{{- end }}
+
+{{- /* Not empty if the fleets are large. */}}
+{{- define "holdfast.isLarge" }}
+{{- if eq (toString .Values.capacity) "large" }}true{{ end }}
+{{- end }}
+
+{{- /*
+For large fleets, raises the memory request and limit of a container to at least the given MiB. One that
+the user has removed stays absent. It prints nothing. Arguments: root, values (modified), requests, limits.
+*/}}
+{{- define "holdfast.raiseMemory" }}
+{{- if include "holdfast.isLarge" .root }}
+{{- range $kind := list "requests" "limits" }}
+{{- $amounts := get ($.values.resources | default dict) $kind | default dict }}
+{{- $mebibytes := get $ $kind }}
+{{- if and $amounts.memory (lt (include "holdfast.bytes" ($amounts.memory | default 0) | int64) (mul $mebibytes 1048576)) }}
+{{- $_ := set $amounts "memory" (printf "%dMi" $mebibytes) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 

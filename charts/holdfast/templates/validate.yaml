@@ -91,6 +91,24 @@ in network-policies.yaml. */}}
 {{- end }}
 {{- end }}
 
+{{- /* Pods with the standard memory cannot hold a large fleet. The leader accepts the capacity Standard only if the fleet fits. */}}
+{{- if not (include "holdfast.isLarge" .) }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+{{- $containers := lookup "apps/v1" "Deployment" $namespace "holdfast-controller" | dig "spec" "template" "spec" "containers" (list dict) }}
+{{- if has "--large-fleet" ((first $containers).args | default list) }}
+{{- $template := lookup "haproxy-haptic.org/v1alpha1" "HAProxyTemplateConfig" $namespace "edge" }}
+{{- $customCapacity := dig "spec" "templatingSettings" "extraContext" "ingress" "limits" "capacity" "" $template }}
+{{- $isAccepted := empty $template }}
+{{- range dig "status" "conditions" list $template }}
+{{- if and (eq .type "Validated") (eq .status "True") (eq (int .observedGeneration) (int $template.metadata.generation)) }}{{ $isAccepted = true }}{{ end }}
+{{- end }}
+{{- if or (eq (dig "spec" "ingress" "limits" "capacity" $customCapacity $template) "Large") (not $isAccepted) }}
+{{- fail (printf "capacity: the fleet in namespace %s is large; keep capacity=large, or first upgrade with capacity=large and spec.ingress.limits.capacity=Standard, and wait until its template is Validated" $namespace) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* Helm resets omitted values, so an upgrade that forgets namespaces would delete the fleets. */}}
 {{- if and $full .Release.IsUpgrade (not .Values.namespaces) }}
 {{- range (lookup "apps/v1" "Deployment" "" "").items }}

@@ -54,6 +54,14 @@ func TestChart_MatchesKustomize(t *testing.T) {
 			edits:  []string{"- ../components/fleet-namespace\n", "- ../components/fleet-namespace\n- ../components/gateway-api\n"},
 		},
 		{
+			name: "full with a large fleet", overlay: "full",
+			values: "capacity: large",
+			edits: []string{
+				"- ../../components/network-policies/apiserver\n", "- ../../components/network-policies/apiserver\n- ../../components/large-fleet\n",
+				"- ../components/fleet-namespace\n", "- ../components/fleet-namespace\n- ../components/large-fleet\n",
+			},
+		},
+		{
 			name: "full with cert-manager and one API server", overlay: "full",
 			values: "{mode: full, certificates: cert-manager, apiserver: {replicaCount: 1}}",
 			edits:  []string{"components/issuer/", "components/cert-manager/", "- ../../components/high-availability\n", ""},

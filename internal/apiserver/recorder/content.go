@@ -17,28 +17,39 @@ import (
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// maxContentBytes bounds the files of one record, before compression.
-const maxContentBytes = 12 << 20
+// maxContentBytes bounds the files of one record, before compression. With Config.LargeFleets, maxLargeContentBytes does.
+const (
+	maxContentBytes      = 12 << 20
+	maxLargeContentBytes = maxContentBytes * 5 / 2
+)
+
+func (c *Config) contentLimit() int64 {
+	if c.LargeFleets {
+		return maxLargeContentBytes
+	}
+	return maxContentBytes
+}
 
 // readContent reads the files of a checkpoint that the config subresource would serve, and checks them against the
 // view. It takes unchanged files from the result of previous, which may be nil.
 //
-// The result has no Files if the output is too large, or if it has the shape r.knownShape.
-func readContent(ctx context.Context, feed Feed, r *contentRequest, previous func() *record.Content) (*record.Content, error) {
+// The result has no Files if the output exceeds limit bytes, or if it has the shape r.knownShape.
+func readContent(ctx context.Context, feed Feed, r *contentRequest, limit int64, previous func() *record.Content) (*record.Content, error) {
 	status := &r.checkpoint.Status
 
 	// 1. Compute the shape (see shapeOf). If it is already recorded, the files need not be read. The outcomes file only
 	// describes Ingresses, so it is ignored unless the configuration refers to it.
 	all := inventory.UnpackedFiles(r.checkpoint)
-	files := slices.DeleteFunc(slices.Clone(all), func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath })
+	files := slices.DeleteFunc(slices.Clone(all), func(f views.ArtifactStatus) bool { return pack.WholePath(f.Path) == plan.OutcomesPath })
 	content := &record.Content{Checksum: status.Checksum}
 	size := status.Configuration.Size
-	if size > maxContentBytes {
+	if size > limit {
 		content.Shape = shapeOf("", files)
 		return content, nil
 	}
@@ -65,26 +76,30 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		}
 	}
 
-	if content.Shape == r.knownShape || size > maxContentBytes {
+	if content.Shape == r.knownShape || size > limit {
 		return content, nil
 	}
 
 	// 3. Read the files, and derive the routes from them.
-	before := ptr.Deref(previous(), record.Content{})
+	known := byChecksum(ptr.Deref(previous(), record.Content{}).Files)
 	content.Files = map[string][]byte{}
 	maps := map[string]plan.Map{}
 	for _, f := range viewable {
-		text := before.Files[f.Path]
-		if checkpoint.FileChecksum(text) != f.Checksum {
+		text, isKnown := known[f.Checksum]
+		if !isKnown {
 			if text, err = r.readVerified(ctx, feed, f.Object.Kind, f.Object.Name, ptr.Deref(f.Size, 0), f.Checksum); err != nil {
 				return nil, err
 			}
 		}
 
-		content.Files[f.Path] = text
+		pack.AddContent(content.Files, f.Path, text)
 		if f.Family == views.FamilyMap {
-			maps[f.Path] = plan.Map{Path: f.Path, Entries: plan.MapEntries(text)}
+			maps[pack.WholePath(f.Path)] = plan.Map{}
 		}
+	}
+
+	for path := range maps {
+		maps[path] = plan.Map{Path: path, Entries: plan.MapEntries(content.Files[path])}
 	}
 
 	if content.Template, err = r.readTemplateKind(ctx, feed, all); err != nil {
@@ -97,19 +112,42 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	return content, nil
 }
 
+// byChecksum indexes files, and the chunks in which a large fleet would store them.
+func byChecksum(files map[string][]byte) map[string][]byte {
+	known := map[string][]byte{checkpoint.FileChecksum(nil): nil}
+	for _, content := range files {
+		known[checkpoint.FileChecksum(content)] = content
+		if len(content) > pack.MaxChunkBytes {
+			for _, chunk := range pack.Cut(content) {
+				known[checkpoint.FileChecksum(chunk)] = chunk
+			}
+		}
+	}
+	return known
+}
+
 // readTemplateKind takes the kind of the template from the first line of the outcomes file, which is not recorded.
 func (r *contentRequest) readTemplateKind(ctx context.Context, feed Feed, files []views.ArtifactStatus) (record.TemplateKind, error) {
-	at := slices.IndexFunc(files, func(f views.ArtifactStatus) bool {
-		return f.Path == plan.OutcomesPath && checkpoint.IsContentViewable(string(f.Family)) && f.Object != nil
-	})
-	if at < 0 || ptr.Deref(files[at].Size, 0) > maxContentBytes {
-		return record.TemplateCustom, nil
+	var outcomes []byte
+	for _, f := range files {
+		isReadable := checkpoint.IsContentViewable(string(f.Family)) && f.Object != nil
+		if pack.WholePath(f.Path) != plan.OutcomesPath || !isReadable || bytes.Contains(outcomes, []byte("\n")) {
+			continue
+		}
+		if int64(len(outcomes))+ptr.Deref(f.Size, 0) > maxContentBytes {
+			return record.TemplateCustom, nil
+		}
+
+		part, err := r.readVerified(ctx, feed, f.Object.Kind, f.Object.Name, ptr.Deref(f.Size, 0), f.Checksum)
+		if err != nil {
+			return "", err
+		}
+
+		outcomes = append(outcomes, part...)
 	}
 
-	f := &files[at]
-	outcomes, err := r.readVerified(ctx, feed, f.Object.Kind, f.Object.Name, ptr.Deref(f.Size, 0), f.Checksum)
-	if err != nil {
-		return "", err
+	if outcomes == nil {
+		return record.TemplateCustom, nil
 	}
 
 	header, _, _ := bytes.Cut(outcomes, []byte("\n"))

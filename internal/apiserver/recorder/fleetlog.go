@@ -255,7 +255,7 @@ func (l *fleetLog) readCheckpoints(ctx context.Context, at time.Time, o *invento
 			return
 		}
 
-		content, err := readContent(ctx, l.feed, r, func() *record.Content { return l.lastContent(ctx) })
+		content, err := readContent(ctx, l.feed, r, l.config.contentLimit(), func() *record.Content { return l.lastContent(ctx) })
 		l.checkpointGaps.observe(at, r, err)
 		if err != nil {
 			klog.FromContext(ctx).Info("Reading a checkpoint failed, will retry", "checkpoint", r.checkpoint.Name, "err", err)

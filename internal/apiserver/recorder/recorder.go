@@ -53,6 +53,8 @@ type Config struct {
 	// Served lists the served namespaces. Empty means all namespaces.
 	Served []string
 	Limits record.Limits
+	// LargeFleets raises the size up to which a configuration is recorded.
+	LargeFleets bool
 	// KeyFile is the path of the signing key. If it is empty, the key is generated.
 	KeyFile string
 	// Cache receives the views. The Recorder is its only writer.

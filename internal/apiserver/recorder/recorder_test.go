@@ -457,7 +457,7 @@ func TestRecorder_RevealsNoSecretsOrRouteKeys(t *testing.T) {
 func TestContent_HasAVersionOfEachSecretFile(t *testing.T) {
 	inWorld(t, func(w *world) {
 		read := func() map[string]string {
-			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *record.Content { return nil })
+			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, maxContentBytes, func() *record.Content { return nil })
 			if err != nil {
 				w.Fatal(err)
 			}
@@ -475,7 +475,7 @@ func TestContent_HasAVersionOfEachSecretFile(t *testing.T) {
 func TestContent_DoesNotDependOnPacking(t *testing.T) {
 	inWorld(t, func(w *world) {
 		read := func() *record.Content {
-			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *record.Content { return nil })
+			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, maxContentBytes, func() *record.Content { return nil })
 			if err != nil {
 				w.Fatal(err)
 			}

@@ -25,6 +25,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -64,6 +65,9 @@ type Store interface {
 
 // Feed is the only writer of the cache of ServedRoutes.
 type Feed struct {
+	// Limits bound the checkpoints that are evaluated. They may be changed before Run.
+	Limits served.Limits
+
 	client  kubernetes.Interface
 	dynamic dynamic.Interface
 	allowed AllowedNamespaces
@@ -90,6 +94,7 @@ type Feed struct {
 // New returns a Feed. Call Run to start it.
 func New(client kubernetes.Interface, dynamicClient dynamic.Interface, allowed AllowedNamespaces, all *viewfeed.Views) *Feed {
 	f := &Feed{
+		Limits: served.Standard,
 		client: client, dynamic: dynamicClient, allowed: allowed, cache: all.Routes, started: time.Now(), wakeup: wakeup.New(),
 		fleets: map[types.NamespacedName]*fleet{}, viewKeys: sets.New[viewKey](), oldestDeleted: map[string]time.Time{},
 	}
@@ -129,7 +134,7 @@ func (f *Feed) Observe(namespace, template string, o *inventory.Observation) {
 }
 
 func hasOutcomes(v *views.RetainedCheckpoint) bool {
-	return slices.ContainsFunc(v.Status.StoredFiles, func(file views.ArtifactStatus) bool { return file.Path == plan.OutcomesPath })
+	return len(inventory.PartsOf(v, plan.OutcomesPath)) > 0
 }
 
 // Unlisted returns the namespaces of the fleets that use the Ingress library, but may report on no namespace.

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -43,7 +44,7 @@ type fleet struct {
 	// loaded is the last checkpoint that was read successfully. content is nil if its template does not use the Ingress library.
 	loaded  *views.RetainedCheckpoint
 	content *served.Checkpoint
-	// files has the maps of that checkpoint by checksum, at most served.MaxBytes. Only
+	// files has the maps of that checkpoint by checksum, at most served.Limits.Bytes. Only
 	// readCheckpoints writes the field, so it may read it without the lock.
 	files map[string][]byte
 	// failedName is the stored name of the checkpoint that could not be read at failedAt.
@@ -206,7 +207,7 @@ func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace strin
 	stale := store.CheckFresh(namespace) != nil
 	for fl, v := range f.dueCheckpoints(namespace, stale) {
 		previous := f.readRunningCheckpoint(ctx, store, fl, v)
-		content, files, err := readCheckpoint(ctx, store, v, fl.files)
+		content, files, err := readCheckpoint(ctx, store, v, fl.files, f.Limits)
 		f.mu.Lock()
 		if err == nil {
 			content = content.Replacing(cmp.Or(fl.content, previous), fl.live)
@@ -248,7 +249,7 @@ func (f *Feed) readRunningCheckpoint(ctx context.Context, store Store, fl *fleet
 		return nil
 	}
 
-	content, _, err := readCheckpoint(ctx, store, running, nil)
+	content, _, err := readCheckpoint(ctx, store, running, nil, f.Limits)
 	if err != nil {
 		klog.FromContext(ctx).Info("Could not read the routes that outdated proxies serve", "checkpoint", klog.KObj(running), "err", err)
 	}
@@ -287,7 +288,7 @@ func (fl *fleet) isReadDue(v *views.RetainedCheckpoint) bool {
 // readCheckpoint fetches the files that served.Load needs, and checks them against their verified digests. known
 // has the files of the previous call by checksum, which are not fetched again. The returned map is for the next call.
 func readCheckpoint(
-	ctx context.Context, store Store, v *views.RetainedCheckpoint, known map[string][]byte,
+	ctx context.Context, store Store, v *views.RetainedCheckpoint, known map[string][]byte, limits served.Limits,
 ) (*served.Checkpoint, map[string][]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -295,14 +296,14 @@ func readCheckpoint(
 	byChecksum := map[string][]byte{}
 	var total int64
 	for _, file := range v.Status.StoredFiles {
-		if !served.Reads(file.Path) || file.Object == nil {
+		if !served.Reads(pack.WholePath(file.Path)) || file.Object == nil {
 			continue
 		}
 
 		size := ptr.Deref(file.Size, 0)
 		total += size
-		if total > served.MaxBytes {
-			return nil, nil, fmt.Errorf("the files exceed %d bytes", served.MaxBytes)
+		if total > int64(limits.Bytes) {
+			return nil, nil, fmt.Errorf("the files exceed %d bytes", limits.Bytes)
 		}
 
 		text, found := known[file.Checksum]
@@ -317,10 +318,10 @@ func readCheckpoint(
 			}
 		}
 
-		files[file.Path] = text
+		pack.AddContent(files, file.Path, text)
 		byChecksum[file.Checksum] = text
 	}
 
-	content, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
+	content, err := limits.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
 	return content, byChecksum, err
 }

@@ -1,6 +1,7 @@
 package routefeed
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"sync"
@@ -197,10 +198,9 @@ func (fl *fleet) preparer() func() (*precheck.Fleet, error) {
 	}
 
 	config := precheck.Config{Namespace: fl.Namespace, Mode: p.accepted.Mode}
-	for _, file := range fl.loaded.Status.StoredFiles {
-		if file.Path == plan.OutcomesPath {
-			config.Outcomes = fl.files[file.Checksum]
-		}
+	var outcomes [][]byte
+	for _, part := range inventory.PartsOf(fl.loaded, plan.OutcomesPath) {
+		outcomes = append(outcomes, fl.files[part.Checksum])
 	}
 
 	settings := p.accepted.Settings
@@ -209,6 +209,8 @@ func (fl *fleet) preparer() func() (*precheck.Fleet, error) {
 		if err := json.Unmarshal([]byte(settings), &config.Settings); err != nil {
 			return nil, err
 		}
+
+		config.Outcomes = bytes.Join(outcomes, nil)
 		return precheck.NewFleet(config)
 	})
 	return p.prepare

@@ -116,8 +116,10 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 		})
 	}
 
+	incomplete := sets.New[string]()
 	for _, a := range verdict.Artifacts {
 		if why := in.OmissionReason(&a, cfg.Namespace, secrets); why != "" {
+			incomplete.Insert(pack.WholePath(a.Path))
 			left = append(left, LeftOut{a.Family.String() + " " + a.Path, why})
 			continue
 		}
@@ -129,7 +131,38 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 
 		files = append(files, unpackFile(VerifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})...)
 	}
-	return files, append(left, in.omittedCertificates(c, files, secrets)...)
+	return joinChunks(files, incomplete), append(left, in.omittedCertificates(c, files, secrets)...)
+}
+
+// joinChunks replaces chunks with the files that they form. The chunks of the paths in incomplete stay as they are, so
+// that nobody takes them for the whole file.
+func joinChunks(stored []VerifiedFile, incomplete sets.Set[string]) (files []VerifiedFile) {
+	joined := map[string][]byte{}
+	for _, f := range stored {
+		if !pack.IsChunk(f.Path) {
+			continue
+		}
+
+		content, err := checkpoint.DecodeContent(f.Text, f.Compressed, checkpoint.NewBudgetWithLimit(pack.MaxChunkBytes))
+		if err != nil {
+			incomplete.Insert(pack.WholePath(f.Path))
+		}
+
+		pack.AddContent(joined, f.Path, content)
+	}
+
+	for _, f := range stored {
+		path := pack.WholePath(f.Path)
+		content, isPending := joined[path]
+		switch {
+		case path == f.Path, incomplete.Has(path):
+			files = append(files, f)
+		case isPending:
+			files = append(files, VerifiedFile{Path: path, Checksum: checkpoint.FileChecksum(content), Text: string(content)})
+			delete(joined, path)
+		}
+	}
+	return files
 }
 
 // unpackFile returns the files that proxies have in place of a stored file:
@@ -137,7 +170,7 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 //   - The certificates of a pack, which stores many of them in one file.
 //   - The file itself otherwise, and for a pack that cannot be decoded.
 func unpackFile(stored VerifiedFile) (files []VerifiedFile) {
-	if stored.Path == pack.RecordsPath {
+	if pack.IsRecords(stored.Path) {
 		return nil
 	}
 	if !pack.IsPack(stored.Path) {
@@ -159,8 +192,13 @@ func unpackFile(stored VerifiedFile) (files []VerifiedFile) {
 // omittedCertificates lists the packed certificates that are not among the files of an export.
 func (in *Input) omittedCertificates(c *Checkpoint, files []VerifiedFile, secrets bool) (left []LeftOut) {
 	// An unpacked checkpoint has no records file, and an unverified one is itself listed as omitted.
-	records, _ := in.ReadVerified(c.View, pack.RecordsPath, checkpoint.NewBudget())
-	omitted := sets.New(pack.CertificatePaths(records)...)
+	omitted := sets.New[string]()
+	budget := checkpoint.NewBudget()
+	for _, part := range inventory.PartsOf(c.View, pack.RecordsPath) {
+		records, _ := in.ReadVerified(c.View, part.Path, budget)
+		omitted.Insert(pack.CertificatePaths(records)...)
+	}
+
 	for _, f := range files {
 		omitted.Delete(f.Path)
 	}

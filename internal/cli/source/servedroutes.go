@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -121,7 +122,7 @@ func loadServed(r *Report, v *views.RetainedCheckpoint) (*served.Checkpoint, err
 	if err != nil {
 		return nil, err
 	}
-	return served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
+	return served.Large.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
 }
 
 // readServedFiles returns the files of a checkpoint that served.Load needs, by path. They must all be verified.
@@ -133,9 +134,9 @@ func readServedFiles(r *Report, v *views.RetainedCheckpoint) (map[string][]byte,
 	}
 
 	files := map[string][]byte{}
-	budget := checkpoint.NewBudget()
+	budget := checkpoint.NewLargeBudget()
 	for _, a := range c.Verdict.Artifacts {
-		if !served.Reads(a.RuntimePath) {
+		if !served.Reads(pack.WholePath(a.RuntimePath)) {
 			continue
 		}
 		if a.State != checkpoint.Verified {
@@ -147,7 +148,7 @@ func readServedFiles(r *Report, v *views.RetainedCheckpoint) (map[string][]byte,
 			return nil, err
 		}
 
-		files[a.RuntimePath] = content
+		pack.AddContent(files, a.RuntimePath, content)
 	}
 	return files, nil
 }

@@ -115,7 +115,7 @@ func (in *Input) supplyChecksums(inv *inventory.Namespace, namespace string, che
 			continue
 		}
 
-		budget := checkpoint.NewBudget()
+		budget := checkpoint.NewLargeBudget()
 		checksum, err := result.PendingChecksum.Compute(func(file inventory.File) ([]byte, error) {
 			return in.ReadFile(ObjectKey{file.Kind, namespace, file.Name}, budget)
 		})

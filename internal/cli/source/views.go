@@ -117,7 +117,7 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	if canUseStored {
 		// The checksums of packed certificates are known only from their Secrets, which the user may be unable to read.
 		// Let package content ask the aggregated API for them.
-		isPacked := func(each Checkpoint) bool { return inventory.RecordsFile(each.View) != nil }
+		isPacked := func(each Checkpoint) bool { return inventory.IsPacked(each.View) }
 		if slices.ContainsFunc(stored.Checkpoints, isPacked) {
 			stored.CertificateSource = c
 		}

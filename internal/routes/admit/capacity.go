@@ -38,8 +38,10 @@ const largeFraction = 0.05
 const maxChallenges = 16
 
 // Room has the limits for one change. Routes is the limit of the namespace, or zero if it has no limit.
-// StoredBytes is the size limit of a checkpoint.
-type Room struct{ Routes, StoredBytes int }
+type Room struct {
+	Routes int
+	Fleet  Capacity
+}
 
 // AdmitSecret counts a new size of a Secret, or explains to its owner why there is no room. A Secret counts as one more
 // route for each parse.FileBytes of data, so its growth is checked like new routes.
@@ -157,7 +159,7 @@ func (l *Ledger) AdmitRevision(before, after *parse.Declaration, room Room) erro
 // applies, because other namespaces own those routes. before returns the size without the change.
 func (l *Ledger) AdmitGateway(gateway model.Object, before func() parse.Size, room Room) error {
 	err := l.checkMark(gateway, editMark, room)
-	if err != nil && l.fractionOf(l.Sub(before()), room.StoredBytes) > 0 {
+	if err != nil && l.fractionOf(l.Sub(before()), room.Fleet) > 0 {
 		return err
 	}
 	return nil
@@ -209,7 +211,7 @@ func (l *Ledger) checkSet(set model.Object, sizeBefore parse.Size, routesBefore 
 	switch added := l.Sub(sizeBefore); {
 	case added.Routes > 0:
 		return l.checkMark(set, routeMark, room)
-	case l.fractionOf(added, room.StoredBytes) > 0:
+	case l.fractionOf(added, room.Fleet) > 0:
 		return l.checkMark(set, editMark, room)
 	}
 	return nil
@@ -228,9 +230,9 @@ func (l *Ledger) checkRevision(d *parse.Declaration, added growth, room Room) er
 	switch {
 	case addsRoutes:
 		return l.checkNewRoutes(d.Object, d.Cost.Routes+l.copiedRoutes(d), room)
-	case l.fractionOf(added.lasting, room.StoredBytes) > 0: // for example, a longer annotation
+	case l.fractionOf(added.lasting, room.Fleet) > 0: // for example, a longer annotation
 		return l.checkMark(d.Object, editMark, room)
-	case l.fractionOf(added.total, room.StoredBytes) <= 0: // nothing has grown
+	case l.fractionOf(added.total, room.Fleet) <= 0: // nothing has grown
 		return nil
 	case l.challenges[d.Namespace] > 1: // from here on, only ACME challenges have grown
 		return l.checkMark(d.Object, furtherChallengeMark, room)
@@ -326,10 +328,10 @@ func (l *Ledger) checkNewRoutes(o model.Object, routes int, room Room) error {
 
 func (l *Ledger) checkMark(o model.Object, m mark, room Room) error {
 	allowed := m.fullness
-	if l.fractionOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeFraction {
+	if l.fractionOf(l.Namespaces[o.Namespace], room.Fleet) > largeFraction {
 		allowed -= m.largeMargin
 	}
-	if l.Fullness(room.StoredBytes) <= allowed {
+	if l.Fullness(room.Fleet) <= allowed {
 		return nil
 	}
 	return fmt.Errorf("the fleet is full: %s of namespace %s may fill it to %.3g%%; delete unused routes, or ask the operator for the class of another fleet", m.changes, o.Namespace, 100*allowed)

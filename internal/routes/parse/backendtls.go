@@ -179,5 +179,6 @@ func (m *meter) addBackendTLS(d *Declaration, rules []Rule) {
 
 	nameBytes := len(t.Name) + len(t.Secret.Namespace) + len(t.Secret.Name)
 	m.StoredBytes += nameBytes + (len(services)+canaries)*storedBytes
+	m.MainBytes += 2*nameBytes + (len(services)+canaries)*storedBytes
 	m.PlanBytes += (len(services) + canaries) * (planBytes + nameBytes)
 }

@@ -48,8 +48,11 @@ type Size struct {
 	Routes int
 	// StoredBytes is space in the unpacked checkpoint of strict mode, and PlanBytes in the uncompressed plan.
 	StoredBytes, PlanBytes int
-	// PackedBytes is space in any one object of a packed checkpoint.
+	// PackedBytes is space in any one object of a packed checkpoint, or in all chunks of one file.
 	PackedBytes int
+	// MainBytes is space in the HAProxyCfg of a packed checkpoint, which has the backends and the list of stored files.
+	// That object cannot be cut into chunks, so its limit is the only one that a large fleet does not raise.
+	MainBytes int
 	// SecretBytes is the size to which the files from Secrets can grow without being admitted again.
 	SecretBytes int
 	// Files counts a large file once for each FileBytes.
@@ -69,6 +72,7 @@ func (s Size) Plus(times int, other Size) Size {
 		StoredBytes: s.StoredBytes + times*other.StoredBytes,
 		PlanBytes:   s.PlanBytes + times*other.PlanBytes,
 		PackedBytes: s.PackedBytes + times*other.PackedBytes,
+		MainBytes:   s.MainBytes + times*other.MainBytes,
 		SecretBytes: s.SecretBytes + times*other.SecretBytes,
 		Files:       s.Files + times*other.Files,
 	}
@@ -81,6 +85,7 @@ func (s Size) atLeast(other Size) Size {
 		StoredBytes: max(s.StoredBytes, other.StoredBytes),
 		PlanBytes:   max(s.PlanBytes, other.PlanBytes),
 		PackedBytes: max(s.PackedBytes, other.PackedBytes),
+		MainBytes:   max(s.MainBytes, other.MainBytes),
 		SecretBytes: max(s.SecretBytes, other.SecretBytes),
 		Files:       max(s.Files, other.Files),
 	}
@@ -123,6 +128,8 @@ func (u SecretUse) Size(bytes int) Size {
 	default:
 		size.PackedBytes = size.StoredBytes + PackReferenceBytes // it can start a pack, or be stored by itself
 	}
+
+	size.MainBytes = size.PackedBytes
 	return size
 }
 
@@ -161,6 +168,7 @@ func BackendTLSCost(targets int, hostname string, cas []model.Object) Cost {
 	perTarget := backendSize.Add(Size{StoredBytes: 2 * len(hostname), PlanBytes: 2 * len(hostname)})
 	size := Size{}.Plus(targets, perTarget)
 	size.PackedBytes = size.StoredBytes
+	size.MainBytes = size.StoredBytes
 	size.Routes = max(len(cas), routesByBytes(size, files))
 	return Cost{Size: size, Lasting: size, Secrets: files}
 }

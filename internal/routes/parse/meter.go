@@ -26,11 +26,11 @@ const (
 // These are the sizes of the parts of an output, without names. FuzzCapacity in package build checks them.
 var (
 	rowSize     = Size{StoredBytes: 6, PlanBytes: 24}
-	backendSize = Size{StoredBytes: 67, PlanBytes: 800}
+	backendSize = Size{StoredBytes: 67, MainBytes: 40, PlanBytes: 800}
 	fileSize    = Size{StoredBytes: 107, PlanBytes: 330, Files: 1}
 	// certificateCopySize is the copy of a host's certificate that is made for a client CA. The certificate can come from any
 	// Secret, so the size allows for the longest Secret name.
-	certificateCopySize = Size{StoredBytes: 600, PlanBytes: 400, SecretBytes: certificateBytes, Files: 1}
+	certificateCopySize = Size{StoredBytes: 600, MainBytes: PackReferenceBytes, PlanBytes: 400, SecretBytes: certificateBytes, Files: 1}
 )
 
 // meter adds up the size of one object.
@@ -305,6 +305,7 @@ func (m *meter) addSplits(d *Declaration, rules []Rule) {
 	)
 	addSplitRoutes := func(routes, textBytes int) {
 		m.StoredBytes += routes * storedBytes
+		m.MainBytes += routes * storedBytes // each can need a backend with another profile
 		m.addRows(routes, m.routeValueBytes+splitBytes+textBytes+routeRows*2*(len(d.Namespace)+idBytes))
 	}
 	var drafts, snippetRoutes int
@@ -324,6 +325,7 @@ func (m *meter) addSplits(d *Declaration, rules []Rule) {
 		m.addRows(1, idBytes+2*len(s.HeaderPattern))
 	}
 	if d.Standby != "" {
+		m.MainBytes += backendNameBytes(d, networkingv1.IngressServiceBackend{Name: d.Standby})
 		addSplitRoutes(drafts+snippetRoutes, 2*len(d.Standby))
 		m.Size = m.Add(backendSize)
 	}
@@ -334,6 +336,7 @@ func (m *meter) addBackend(d *Declaration, b networkingv1.IngressServiceBackend)
 	// The usual name of a port compresses as well as a number.
 	m.StoredBytes += 3 * (len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http")))
 	m.PlanBytes += 4 * (len(d.Namespace) + len(b.Name) + len(b.Port.Name))
+	m.MainBytes += backendNameBytes(d, b)
 }
 
 // addHost charges for a host's rows in the host map, a path map and the TLS map, and for its per-host features.
@@ -358,6 +361,7 @@ func (m *meter) addHost(d *Declaration, host string) {
 
 	if d.Auth != nil && d.Auth.URL != nil {
 		m.Size = m.Add(backendSize)
+		m.MainBytes += authBackendNameBytes
 	}
 }
 

@@ -20,6 +20,8 @@ import (
 //
 // An object is charged the largest of the three amounts. If the sum of all charges is within the limit, then so is each
 // part. Names count with their length, because a byte of a random name takes about one byte after compression and base64.
+//
+// A large fleet stores all files in chunks, so there the HAProxyCfg is also counted by itself, as Size.MainBytes.
 
 const (
 	// PackReferenceBytes is the space that one pack takes in the HAProxyCfg.
@@ -30,16 +32,36 @@ const (
 	certificatesPerPack = 40
 	// shortenedBytes is the stored size of the digest that model.Shorten adds to a name.
 	shortenedBytes = 24
+	// authBackendNameBytes is backendNameBytes for the longest Service, namespace and port of an authentication server.
+	authBackendNameBytes = 240
 )
 
 // recordBytes returns the space that packing frees in the HAProxyCfg: the record of each backend, with its digests and its name.
 func recordBytes(d *Declaration, backends sets.Set[networkingv1.IngressServiceBackend]) (bytes int) {
-	const fixedBytes, longestPortNumber = 56, "65535"
+	const fixedBytes = 56
 	for b := range backends {
 		bytes += fixedBytes + len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http"))
-		if name := d.Namespace + "_" + b.Name + "_" + b.Port.Name + longestPortNumber; model.Shorten(name) != name {
+		if isShortened(d, b) {
 			bytes -= 2 * shortenedBytes // not freed: the name's digest stays in the configuration and in the maps
 		}
+	}
+	return bytes
+}
+
+// isShortened reports whether the name of a backend may have a digest in place of its end.
+func isShortened(d *Declaration, b networkingv1.IngressServiceBackend) bool {
+	const longestPortNumber = "65535"
+	name := d.Namespace + "_" + b.Name + "_" + b.Port.Name + longestPortNumber
+	return model.Shorten(name) != name
+}
+
+// backendNameBytes returns the space that the names of a backend take in the configuration. They are repeated in the
+// next lines, where compression finds them. The added half is a margin for other tenants' text, which can make each
+// letter take more bits.
+func backendNameBytes(d *Declaration, b networkingv1.IngressServiceBackend) int {
+	bytes := (len(b.Name) + len(b.Port.Name)) * 3 / 2
+	if isShortened(d, b) {
+		bytes += shortenedBytes
 	}
 	return bytes
 }

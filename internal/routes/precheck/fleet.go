@@ -120,7 +120,8 @@ func (f *Fleet) Check(r Request) []Finding {
 		changes.Before.Ingresses = []*networkingv1.Ingress{r.Old}
 	}
 
-	if refused := decider.Admit(in, changes, admit.DefaultStoredBytes); len(refused) > 0 {
+	capacity := admit.Capacity{StoredBytes: admit.DefaultStoredBytes, IsLarge: decider.IsLarge()}
+	if refused := decider.Admit(in, changes, capacity); len(refused) > 0 {
 		return []Finding{heldFinding(refused[0].Problems[0])}
 	}
 

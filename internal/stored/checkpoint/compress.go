@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Limits of one checkpoint.
@@ -18,7 +20,7 @@ const (
 	// accepts.
 	MaxValueBytes = 64 << 20
 	// MaxTotalBytes limits the configuration and all artifacts together, because they are sent to
-	// an agent in one request.
+	// an agent in one request. In a large fleet, the limit is plan.LargeApplyBytes.
 	MaxTotalBytes = 64 << 20
 	// maxStringBytes limits paths, names, digests and IDs. It is the longest path that an agent
 	// accepts.
@@ -40,6 +42,9 @@ type Budget struct {
 
 // NewBudget returns a budget of MaxTotalBytes, to be shared by all values of one checkpoint.
 func NewBudget() *Budget { return &Budget{remaining: MaxTotalBytes} }
+
+// NewLargeBudget is like NewBudget, for a checkpoint that may belong to a large fleet.
+func NewLargeBudget() *Budget { return &Budget{remaining: plan.LargeApplyBytes} }
 
 // NewBudgetWithLimit returns a budget of size bytes, for decoding a value whose size is known.
 func NewBudgetWithLimit(size int64) *Budget { return &Budget{remaining: size} }

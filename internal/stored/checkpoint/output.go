@@ -46,6 +46,9 @@ func NewArtifact(family Family, file string, content []byte) Artifact {
 // manifests, receipts and pointers.
 func (o *Output) Stored() *Output { return cmp.Or(o.Packed, o) }
 
+// IsLarge reports whether the output belongs to a large fleet.
+func (o *Output) IsLarge() bool { return o.Packed != nil && o.Packed.Plan.IsChunked() }
+
 // PlanID returns the plan ID of the stored form. It differs from Plan.ID if the output is packed.
 func (o *Output) PlanID() string { return o.Stored().Plan.ID }
 

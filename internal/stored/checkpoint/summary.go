@@ -42,6 +42,8 @@ type CheckpointSummary struct {
 	planReadable bool
 	planJSON     Sum
 	files        []planFile
+	// isChunked is true for the checkpoint of a large fleet.
+	isChunked bool
 	// blobs holds the digests of the blobs that the configuration refers to. A blob is a downloaded file that is not
 	// stored in Kubernetes.
 	blobs []string

@@ -181,6 +181,7 @@ func nameScope(f Family) Family {
 // file entries, which are later compared with the children.
 func (c *CheckpointSummary) checkPlan(p *payload) {
 	c.planReadable = true
+	c.isChunked = p.decoded.Plan.IsChunked()
 	c.PlanID = p.decoded.Plan.ID
 	c.StoredEvidence = p.outer.Evidence
 	c.planJSON = NewSum(p.inner.Plan)
@@ -197,4 +198,9 @@ func (c *CheckpointSummary) checkPlan(p *payload) {
 	if p.configuration != nil {
 		c.checkSections(p.decoded.Plan, p.configuration)
 	}
+}
+
+// maxTotalBytes returns the size limit of the configuration and all artifacts together.
+func (c *CheckpointSummary) maxTotalBytes() int64 {
+	return int64(plan.LimitsFor(c.isChunked).ApplyBytes)
 }

@@ -92,8 +92,8 @@ func (v *verifier) collectFindings() {
 func (v *verifier) checkAggregates() {
 	summary := v.Checkpoint
 	sums, size, complete := v.sums()
-	if size > MaxTotalBytes {
-		v.trailingFindings.damaged(CauseTooLarge, "the configuration and artifacts total %d bytes, which exceeds the limit of %d", size, MaxTotalBytes)
+	if limit := summary.maxTotalBytes(); size > limit {
+		v.trailingFindings.damaged(CauseTooLarge, "the configuration and artifacts total %d bytes, which exceeds the limit of %d", size, limit)
 	}
 	if !complete {
 		return

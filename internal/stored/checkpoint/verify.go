@@ -58,6 +58,8 @@ func (b Bundle) decodeAndVerify() *bundleVerification {
 
 	var summary *CheckpointSummary
 	summary, v.payload = readCheckpoint(b.Checkpoint, v.budget)
+	v.budget.remaining += summary.maxTotalBytes() - MaxTotalBytes // only the plan says whether the fleet is large
+
 	v.verifier.VerifyInput = VerifyInput{
 		Template:        b.Template,
 		Checkpoint:      summary,

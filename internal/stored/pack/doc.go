@@ -13,6 +13,8 @@
 // The packed plan has one section, whose name contains the ID of the full plan. Unpack recomputes all digests and
 // compares that ID, so it returns either the original output or an error.
 //
+// A large fleet also stores its large files in chunks, with another schema version. See PackLarge.
+//
 // See docs/design/stored-format.md for the formats.
 //
 // A reader first verifies the packed form like any other checkpoint, except that there are no map entries to compare.

@@ -196,7 +196,7 @@ func TestUnpackRecords_NeverReturnsIncompleteMaps(t *testing.T) {
 		{"a missing map", func(o *checkpoint.Output) { o.Artifacts = o.Artifacts[mapIndex+1:] }, `"maps/hosts.map" is missing`},
 		{"no records", func(o *checkpoint.Output) { o.Artifacts, o.Plan.Files = o.Artifacts[:1], o.Plan.Files[:2] }, "do not cover"},
 		{"too many rows", func(o *checkpoint.Output) {
-			o.Artifacts[mapIndex].Content = bytes.Repeat([]byte("a\n"), plan.MaxMapEntries+1)
+			o.Artifacts[mapIndex].Content = bytes.Repeat([]byte("a\n"), plan.Standard.MapEntries()+1)
 		}, "map entries"},
 	}
 	for _, tc := range tests {

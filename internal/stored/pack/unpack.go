@@ -82,11 +82,12 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 		return nil, nil, errors.New("the packed form has an unknown version")
 	}
 
+	joined := withoutChunks(stored)
 	o = &checkpoint.Output{
 		ConfigurationPath: stored.ConfigurationPath,
 		Configuration:     stored.Configuration,
 		Backends:          map[string]checkpoint.BackendText{},
-		Artifacts: slices.DeleteFunc(slices.Clone(stored.Artifacts), func(a checkpoint.Artifact) bool {
+		Artifacts: slices.DeleteFunc(slices.Clone(joined.Artifacts), func(a checkpoint.Artifact) bool {
 			return IsInternal(a.Path)
 		}),
 		Packed: stored,
@@ -96,15 +97,15 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 			Backends:      map[string]plan.Backend{},
 			Profiles:      map[string]plan.Profile{},
 			CRTLists:      stored.Plan.CRTLists,
-			Files:         slices.DeleteFunc(slices.Clone(stored.Plan.Files), func(f plan.File) bool { return IsInternal(f.Path) }),
+			Files:         slices.DeleteFunc(slices.Clone(joined.Plan.Files), func(f plan.File) bool { return IsInternal(f.Path) }),
 		},
 	}
-	o.Plan.Maps, err = mapsWithEntries(stored)
+	o.Plan.Maps, err = mapsWithEntries(joined)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	certificates, err = decodeRecords(internalFiles(stored)[RecordsPath].Content, o)
+	certificates, err = decodeRecords(internalFiles(joined)[RecordsPath].Content, o)
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding %s: %w", RecordsPath, err)
 	}
@@ -116,9 +117,10 @@ func IsPacked(stored *plan.Plan) bool {
 	return stored.OmitsMapEntries() || slices.ContainsFunc(stored.Files, func(f plan.File) bool { return f.Path == RecordsPath })
 }
 
-// IsPartOfPlan reports whether a file has content that a packed plan omits. No such file is stored in a Secret.
+// IsPartOfPlan reports whether a file has content that a packed plan omits, or is a chunk, from which the digest of the
+// whole file follows. No such file is stored in a Secret.
 func IsPartOfPlan(stored *plan.Plan, file checkpoint.Descriptor) bool {
-	return file.Path == RecordsPath || (file.Family == checkpoint.Map && stored.OmitsMapEntries())
+	return file.Path == RecordsPath || IsChunk(file.Path) || (file.Family == checkpoint.Map && stored.OmitsMapEntries())
 }
 
 // mapsWithEntries returns the maps of the full plan.
@@ -135,6 +137,7 @@ func mapsWithEntries(stored *checkpoint.Output) (map[string]plan.Map, error) {
 	}
 
 	full := maps.Clone(stored.Plan.Maps)
+	limit := plan.LimitsFor(stored.Plan.IsChunked()).MapEntries()
 	count := 0
 	for _, path := range slices.Sorted(maps.Keys(full)) {
 		content, found := contents[path]
@@ -145,8 +148,8 @@ func mapsWithEntries(stored *checkpoint.Output) (map[string]plan.Map, error) {
 		m := plan.Map{Path: full[path].Path, Ordered: full[path].Ordered}
 		for entry := range plan.MapLines(string(content)) {
 			count++
-			if count > plan.MaxMapEntries {
-				return nil, &plan.LimitError{What: "map entries", Limit: plan.MaxMapEntries}
+			if count > limit {
+				return nil, &plan.LimitError{What: "map entries", Limit: int64(limit)}
 			}
 
 			m.Entries = append(m.Entries, entry)

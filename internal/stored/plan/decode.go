@@ -27,8 +27,11 @@ type Decoded struct {
 //
 // The caller must not modify text while using the Decoded. The Plan itself shares no memory with
 // text.
-func Decode(text []byte) (*Decoded, error) {
-	p, unknown, err := ReadJSON[Plan](text)
+func Decode(text []byte) (*Decoded, error) { return Standard.Decode(text) }
+
+// Decode is like the function Decode, with these limits instead of the standard ones.
+func (l Limits) Decode(text []byte) (*Decoded, error) {
+	p, unknown, err := readJSON[Plan](text, l)
 	if err != nil {
 		return nil, preferSchemaError(text, err)
 	}

@@ -6,6 +6,8 @@ const (
 	SchemaVersion = 1
 	// PackedSchemaVersion is used only for storage. See Plan.OmitsMapEntries.
 	PackedSchemaVersion = 2
+	// ChunkedSchemaVersion replaces PackedSchemaVersion in a large fleet. See Plan.IsChunked.
+	ChunkedSchemaVersion = 3
 )
 
 // MaxPathBytes limits the length of a runtime path.
@@ -54,7 +56,7 @@ type Plan struct {
 	Maps          map[string]Map     `json:"maps"`
 	CRTLists      map[string]CRTList `json:"crtLists,omitempty"`
 	Files         []File             `json:"files"`
-	// Routes is the number of routes in the omitted map entries. Only a plan with PackedSchemaVersion has it.
+	// Routes is the number of routes in the omitted map entries. Only the plan of a packed checkpoint has it.
 	Routes *int `json:"holdfastRoutes,omitempty"`
 }
 
@@ -64,8 +66,12 @@ func (p *Plan) HasCurrentSchema() bool { return p != nil && p.SchemaVersion == S
 // OmitsMapEntries reports whether p is the plan of a packed checkpoint, whose map entries are only in the map files.
 // Package pack restores them. HAPTIC may use the same version for another format, so the version alone is not enough.
 func (p *Plan) OmitsMapEntries() bool {
-	return p.SchemaVersion == PackedSchemaVersion && p.Routes != nil
+	return (p.SchemaVersion == PackedSchemaVersion && p.Routes != nil) || p.IsChunked()
 }
+
+// IsChunked reports whether p is the packed plan of a large fleet. The Large limits apply to its checkpoint, whose
+// large files are stored in chunks.
+func (p *Plan) IsChunked() bool { return p.SchemaVersion == ChunkedSchemaVersion && p.Routes != nil }
 
 // Section describes a contiguous part of the configuration. Concatenating all sections in order
 // gives the whole configuration. Length is in bytes.

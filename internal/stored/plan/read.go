@@ -15,7 +15,11 @@ import (
 // one, truncated to 256 bytes. The result shares no memory with text. It returns a *LimitError if
 // a limit is exceeded.
 func ReadJSON[T any](text []byte) (value *T, unknown string, err error) {
-	objects, err := CheckSize(text)
+	return readJSON[T](text, Standard)
+}
+
+func readJSON[T any](text []byte, limits Limits) (value *T, unknown string, err error) {
+	objects, err := limits.CheckSize(text)
 	if err != nil {
 		return nil, "", err
 	}
@@ -23,8 +27,8 @@ func ReadJSON[T any](text []byte) (value *T, unknown string, err error) {
 	read := func(strictly bool) error {
 		value = new(T)
 		options := []json.Options{jsontext.AllowInvalidUTF8(true), json.RejectUnknownMembers(strictly)}
-		if objects > min(MaxFiles, MaxSections) { // counting is slow, so skip it if no limit can be reached
-			options = append(options, countLimits())
+		if objects > min(limits.Files, MaxSections) { // counting is slow, so skip it if no limit can be reached
+			options = append(options, countLimits(limits))
 		}
 		return json.Unmarshal(text, value, options...)
 	}
@@ -41,7 +45,7 @@ func ReadJSON[T any](text []byte) (value *T, unknown string, err error) {
 
 // CheckSize returns a *LimitError if a JSON document is too long or has too many values, without
 // decoding it. It also returns an upper bound on the number of objects.
-func CheckSize(text []byte) (objects int, err error) {
+func (l Limits) CheckSize(text []byte) (objects int, err error) {
 	if len(text) > MaxJSON {
 		return 0, &LimitError{What: "bytes of JSON", Limit: MaxJSON}
 	}
@@ -51,8 +55,8 @@ func CheckSize(text []byte) (objects int, err error) {
 	objects = bytes.Count(text, []byte("{")) + bytes.Count(text, []byte("ull"))
 
 	// Commas approximate the number of values. MaxValues counts an object as three, so add two more for each.
-	if 2*objects+bytes.Count(text, []byte(",")) > MaxValues {
-		return 0, &LimitError{What: "values", Limit: MaxValues}
+	if 2*objects+bytes.Count(text, []byte(",")) > l.Values {
+		return 0, &LimitError{What: "values", Limit: int64(l.Values)}
 	}
 	if len(text) > maxHAPTICPlanBytes {
 		return objects, checkNames(text)
@@ -79,9 +83,9 @@ func checkNames(text []byte) error {
 
 // countLimits returns options that stop decoding at the first section, backend or file over its
 // limit. Each backend has a section, so backends have the same limit.
-func countLimits() json.Options {
+func countLimits(limits Limits) json.Options {
 	return json.WithUnmarshalers(json.JoinUnmarshalers(
-		atMost[Section](MaxSections, LimitSections), atMost[Backend](MaxSections, LimitSections), atMost[File](MaxFiles, LimitFiles)))
+		atMost[Section](MaxSections, LimitSections), atMost[Backend](MaxSections, LimitSections), atMost[File](limits.Files, LimitFiles)))
 }
 
 func atMost[T any](limit int, what string) *json.Unmarshalers {

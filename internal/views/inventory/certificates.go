@@ -49,7 +49,7 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 		return nil
 	}
 
-	isRecords := stored.Path == pack.RecordsPath
+	isRecords := pack.IsRecords(stored.Path)
 	isCA := isTrustFile(stored.Family, stored.Path)
 	isParsable := (isCA || holdsCertificates(stored.Family, stored.Path)) && summary.Sum.Size <= maxCertificateFileBytes
 	if !isRecords && !isParsable {
@@ -199,8 +199,8 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verification) *vi
 		found := n.verifiedCertificates(a)
 		lists = append(lists, found.parsed)
 		switch {
-		case a.Path == pack.RecordsPath:
-			recorded = found.count
+		case pack.IsRecords(a.Path):
+			recorded += found.count
 		case a.Family == checkpoint.Certificate, isTrustFile(a.Family, a.Path):
 			single++
 		case holdsCertificates(a.Family, a.Path):

@@ -15,21 +15,24 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// RecordsFile returns the records file of a complete view, or nil if the checkpoint is not packed.
-// That file holds the backends of the plan and the paths of the packed certificates. See package pack.
-func RecordsFile(v *views.RetainedCheckpoint) *views.ArtifactStatus {
-	i := slices.IndexFunc(v.Status.StoredFiles, func(f views.ArtifactStatus) bool { return f.Path == pack.RecordsPath })
-	if i < 0 {
-		return nil
+// IsPacked reports whether the checkpoint of a complete view is packed. See package pack.
+func IsPacked(v *views.RetainedCheckpoint) bool { return len(PartsOf(v, pack.RecordsPath)) > 0 }
+
+// PartsOf returns the stored files of a complete view that hold the file at path: that file itself, or its chunks in order.
+func PartsOf(v *views.RetainedCheckpoint, path string) (parts []views.ArtifactStatus) {
+	for _, f := range v.Status.StoredFiles {
+		if f.Path == path || pack.WholePath(f.Path) == path {
+			parts = append(parts, f)
+		}
 	}
-	return &v.Status.StoredFiles[i]
+	return parts
 }
 
 // UnpackedFiles returns the files of a complete view as pods have them, in canonical order. A packed certificate has no
 // object or size. If a certificate is unreadable, the packs are listed too, so that a comparison misses no change. The
-// caller must not modify the result.
+// chunks of a large file stay separate, because each has its own object. The caller must not modify the result.
 func UnpackedFiles(v *views.RetainedCheckpoint) []views.ArtifactStatus {
-	if RecordsFile(v) == nil {
+	if !IsPacked(v) {
 		return v.Status.StoredFiles
 	}
 
@@ -39,7 +42,7 @@ func UnpackedFiles(v *views.RetainedCheckpoint) []views.ArtifactStatus {
 	for _, f := range v.Status.StoredFiles {
 		stored.Insert(f.Path)
 		isUnpacked := allReadable && pack.IsPack(f.Path)
-		if !isUnpacked && f.Path != pack.RecordsPath {
+		if !isUnpacked && !pack.IsRecords(f.Path) {
 			files = append(files, f)
 		}
 	}

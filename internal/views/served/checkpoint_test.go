@@ -20,7 +20,7 @@ func FuzzLoad(f *testing.F) {
 		for _, name := range strings.Fields("hosts exact prefix regex-0 settings sources") {
 			files["maps/"+name+".map"] = []byte(rows)
 		}
-		c, err := Load("sum", files, nil)
+		c, err := Standard.Load("sum", files, nil)
 		if err != nil {
 			return
 		}
@@ -77,7 +77,7 @@ func TestLoad_LimitsCountItemsButNotTheTextOfTenants(t *testing.T) {
 		"many rows":         {"", strings.Repeat("a\n", count), false},
 	} {
 		files := map[string][]byte{plan.OutcomesPath: []byte("{}\n" + `a b u d 1 {"Unserved":[` + tc.unserved + "]}"), "maps/settings.map": []byte(tc.settings)}
-		if _, err := Load("sum", files, nil); (err == nil) != tc.ok {
+		if _, err := Standard.Load("sum", files, nil); (err == nil) != tc.ok {
 			t.Errorf("%s: got error %v, want success: %t", name, err, tc.ok)
 		}
 	}

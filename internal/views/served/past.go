@@ -63,7 +63,7 @@ func (p *Past) Add(files map[string][]byte, isCustom bool) (isListed bool, err e
 	splits := next.maps.Splits()
 	objects := p.updatePlacements(&next, splits)
 	next.table = p.tableFor(next.maps, objects)
-	l := loader{table: next.table, splits: splits, tls: &tlsIndex{}, routesLeft: maxAllRoutes}
+	l := loader{table: next.table, splits: splits, tls: &tlsIndex{}, routesLeft: Large.routes}
 	paths := l.pathsByObject()
 
 	// The work and the number of routes are limited, so the order matters.
@@ -98,7 +98,7 @@ func (o *pastOutput) next(files map[string][]byte) (next pastOutput, differs boo
 		}
 	}
 
-	parsed, err := parseMaps(changed)
+	parsed, err := parseMaps(changed, Large)
 	maps.Copy(next.files, changed)
 	maps.Copy(next.maps, parsed)
 	return next, len(changed) > 0 || len(next.files) != len(o.files), err

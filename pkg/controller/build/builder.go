@@ -20,8 +20,11 @@ import (
 // Builder builds outputs. Its methods use the given renderer, so calls with the same renderer must
 // not be concurrent.
 type Builder struct {
-	// Limit is the size limit of a checkpoint.
+	// Limit is the size limit of a stored object.
 	Limit int
+	// MayBeLarge means that the pods have the memory for a large fleet. Otherwise the fleet admits only as much as a
+	// standard one, whatever its template asks for. It never loses what it already serves.
+	MayBeLarge bool
 	// StoredSize returns the size of the largest object of an output's checkpoint in bytes, or an error if the output
 	// cannot be stored. A result below exactAbove may be an upper bound.
 	StoredSize func(output *checkpoint.Output, exactAbove int) (int, error)

@@ -179,7 +179,7 @@ func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 		for end := n + n/3 + 8; n < end; n++ {
 			f.add(next(n))
 		}
-		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.Limit)
+		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.capacity(f.renderer))
 		if len(refused) == 0 {
 			// Gateways are refused together, so the admitted ones must join the base.
 			f.attempt.Changes = slices.DeleteFunc(f.attempt.Changes, func(c render.ObjectChange) bool { return c.New.GetKind() == "Gateway" })
@@ -188,7 +188,7 @@ func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 	// While a Gateway is refused, no route is judged.
 	for len(refused) > 0 {
 		f.hold(refused)
-		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.Limit)
+		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.capacity(f.renderer))
 	}
 	result := f.builder.Render(f.Context(), f.renderer, f.attempt)
 	if result.Failure != nil {
@@ -341,8 +341,8 @@ func FuzzCapacity(f *testing.F) {
 		fleet.setStrict(strict)
 		output, usage := fleet.fill(next)
 		counted := output.Routes.Usage
-		if usage.Measured > counted.Fullness(limit) {
-			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Fullness(limit))
+		if usage.Measured > counted.Fullness(admit.Capacity{StoredBytes: limit}) {
+			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Fullness(admit.Capacity{StoredBytes: limit}))
 		}
 		for namespace, size := range counted.Namespaces {
 			// The name of a namespace is counted only once, as less than 300 bytes.
@@ -384,7 +384,7 @@ func TestCapacity_WorstOutcomesFit(t *testing.T) {
 			}
 			_, all, err := routes.DecodeOutcomes(string(text))
 			t.Logf("%d Ingresses have %d bytes of outcomes: %+v", len(all), len(text), usage)
-			if err != nil || len(text) > plan.MaxPlanBytes || usage.Measured > output.Routes.Usage.Fullness(publish.MaxCheckpointBytes) {
+			if err != nil || len(text) > plan.MaxPlanBytes || usage.Measured > output.Routes.Usage.Fullness(admit.Standard) {
 				t.Errorf("the outcomes exceed the count, or cannot be read: %v", err)
 			}
 		})
@@ -479,7 +479,7 @@ func TestCapacity_RandomNamesFit(t *testing.T) {
 				return a
 			})
 			t.Logf("%+v", usage)
-			if counted := output.Routes.Usage.Fullness(publish.MaxCheckpointBytes); usage.Measured > counted {
+			if counted := output.Routes.Usage.Fullness(admit.Standard); usage.Measured > counted {
 				t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted)
 			}
 		})

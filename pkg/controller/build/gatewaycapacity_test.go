@@ -9,6 +9,7 @@ import (
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -208,9 +209,9 @@ func TestCapacity_MatchesBesideExpressionFit(t *testing.T) {
 
 				counted := output.Routes.Usage
 				planBytes := len(output.Prepared.Output.PlanJSON)
-				if usage.Measured > counted.Fullness(limit) || planBytes > counted.PlanBytes+8<<10 {
+				if usage.Measured > counted.Fullness(admit.Capacity{StoredBytes: limit}) || planBytes > counted.PlanBytes+8<<10 {
 					t.Errorf("the output takes %.2f of the fleet and %d bytes of the plan, but %.2f and %d were counted",
-						usage.Measured, planBytes, counted.Fullness(limit), counted.PlanBytes)
+						usage.Measured, planBytes, counted.Fullness(admit.Capacity{StoredBytes: limit}), counted.PlanBytes)
 				}
 			})
 		}
@@ -230,7 +231,7 @@ func TestCapacity_HoldsOrdinaryRoutesOnOneListener(t *testing.T) {
 
 	got := len(f.attempt.Objects["holdfast.httproutes"].Objects)
 	t.Logf("%d routes: %+v, counted as %+v", got, usage, output.Routes.Usage.Size)
-	if got < 2500 || usage.Measured > output.Routes.Usage.Fullness(publish.MaxCheckpointBytes) {
+	if got < 2500 || usage.Measured > output.Routes.Usage.Fullness(admit.Standard) {
 		t.Error("want at least 2,500 routes, and no more usage than was counted")
 	}
 }
@@ -250,12 +251,12 @@ func TestCapacity_HoldsOrdinaryListenerSets(t *testing.T) {
 				a.rules = []string{"matches: [{path: {value: /}}, {path: {value: /api/v1}}], backendRefs: [{name: " + a.name + ", port: 80}]"}
 				f.add(a)
 			}
-			if refused := f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.Limit); len(refused) > 0 {
+			if refused := f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, render.ServedObjects{}, f.builder.capacity(f.renderer)); len(refused) > 0 {
 				t.Fatalf("%d objects are refused", len(refused))
 			}
 
 			output := f.builder.Render(t.Context(), f.renderer, f.attempt).Output
-			counted := output.Routes.Usage.Fullness(publish.MaxCheckpointBytes)
+			counted := output.Routes.Usage.Fullness(admit.Standard)
 			if measured := must(f.builder.Usage(output)).Measured; measured > counted || counted < 0.9 {
 				t.Errorf("%.2f of the fleet is used, and %.2f was counted; want a count that is higher, and above 0.9", measured, counted)
 			}
@@ -298,9 +299,9 @@ func TestCapacity_HostsBelowTenantsWildcardFit(t *testing.T) {
 
 				counted := output.Routes.Usage
 				planBytes := len(output.Prepared.Output.PlanJSON)
-				if usage.Measured > counted.Fullness(limit) || planBytes > counted.PlanBytes+8<<10 {
+				if usage.Measured > counted.Fullness(admit.Capacity{StoredBytes: limit}) || planBytes > counted.PlanBytes+8<<10 {
 					t.Errorf("the output takes %.2f of the fleet and %d bytes of the plan, but %.2f and %d were counted",
-						usage.Measured, planBytes, counted.Fullness(limit), counted.PlanBytes)
+						usage.Measured, planBytes, counted.Fullness(admit.Capacity{StoredBytes: limit}), counted.PlanBytes)
 				}
 			})
 		}
@@ -313,7 +314,7 @@ func TestCapacity_ReserveHoldsTheLibrary(t *testing.T) {
 	stored := must(f.builder.StoredSize(output.Prepared.Output, 0))
 	t.Logf("the library takes %d bytes", stored)
 	// If the limit is the library's size, the reserve must exceed it by the 5% for pending revisions.
-	if got := output.Routes.Usage.Fullness(stored); got < 1.05 {
+	if got := output.Routes.Usage.Fullness(admit.Capacity{StoredBytes: stored}); got < 1.05 {
 		t.Errorf("the reserve is %.2f times the library", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	library "github.com/holdfast-project/holdfast/library/ingress"
@@ -42,9 +43,9 @@ func TestCapacity_CountsPassthrough(t *testing.T) {
 		if got := len(o.Plan.Maps[rows.PassthroughMap].Entries); got == 0 || got != len(output.Routes.Served) {
 			t.Fatalf("strict = %t: %d of %d hosts pass through", strict, got, len(output.Routes.Served))
 		}
-		if usage.Measured > counted.Fullness(limit) || len(o.PlanJSON) > counted.PlanBytes+8<<10 {
+		if usage.Measured > counted.Fullness(admit.Capacity{StoredBytes: limit}) || len(o.PlanJSON) > counted.PlanBytes+8<<10 {
 			t.Errorf("strict = %t: the output takes %.2f of the fleet with a plan of %d bytes, but %.2f and %d were counted",
-				strict, usage.Measured, len(o.PlanJSON), counted.Fullness(limit), counted.PlanBytes)
+				strict, usage.Measured, len(o.PlanJSON), counted.Fullness(admit.Capacity{StoredBytes: limit}), counted.PlanBytes)
 		}
 	}
 }

@@ -95,6 +95,8 @@ type FleetContents struct {
 	// Certificates may be kept for TLS names whose Secret has become unusable.
 	Certificates certificates.ByName
 	Owners       model.Owners
+	// IsLarge means that the output was rendered for a large fleet.
+	IsLarge bool
 	// Deployed has the revisions of objects that the proxies run, or ran before a rollback. It is set
 	// only if the leader starts from a stored checkpoint, instead of an output that it has rendered.
 	Deployed sets.Set[routes.ObjectDigest]

@@ -56,8 +56,8 @@ func Prepare(output *checkpoint.Output, before *Prepared, redact func(string) st
 	if err != nil {
 		return nil, fmt.Errorf("encoding the plan: %w", err)
 	}
-	if len(blob) > plan.MaxPlanBytes {
-		return nil, fmt.Errorf("%w: its plan has %d bytes, the limit is %d", errTooLarge, len(blob), plan.MaxPlanBytes)
+	if len(blob) > plan.LargePlanBytes {
+		return nil, fmt.Errorf("%w: its plan has %d bytes, the limit is %d", errTooLarge, len(blob), plan.LargePlanBytes)
 	}
 	if redact == nil {
 		redact = func(text string) string { return text }

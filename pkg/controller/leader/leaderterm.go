@@ -43,6 +43,8 @@ type Rendering struct {
 	Served   ServedMemory
 	// SizeLimit is the size limit of a checkpoint in bytes.
 	SizeLimit int
+	// MayBeLarge is passed to build.Builder.
+	MayBeLarge bool
 	// MinCheckpointInterval is passed to publish.Settings.
 	MinCheckpointInterval time.Duration
 

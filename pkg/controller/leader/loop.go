@@ -94,7 +94,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 			reserved:  &rendering.Reserved,
 			byHash:    map[string]*compiledTemplate{},
 		},
-		builder: build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
+		builder: build.Builder{Limit: rendering.SizeLimit, MayBeLarge: rendering.MayBeLarge, StoredSize: t.publisher.CheckSize},
 	}
 	l.usage = status.NewUsageReporter(l.builder, t.reporter.Status, t.reporter.Metrics)
 	l.intent.revisions = l.revisions

@@ -39,14 +39,14 @@ func (m *ServedMemory) load() build.FleetContents {
 
 func (m *ServedMemory) storeRendered(o *build.BuiltOutput) {
 	m.Owners.storeRendered(o.ID.Checksum, o.Prepared.Output)
-	served := build.FleetContents{Certificates: o.Routes.ServedCertificates}
+	served := build.FleetContents{Certificates: o.Routes.ServedCertificates, IsLarge: o.Prepared.IsLarge()}
 	m.get.Store(new(func() build.FleetContents { return served }))
 }
 
 // storeCheckpoint takes the certificates and revisions from a checkpoint, which a pod has loaded.
 func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
 	m.get.Store(new(sync.OnceValue(func() build.FleetContents {
-		return build.FleetContents{Certificates: render.CertificatesOf(o), Deployed: routes.RevisionsOf(o)}
+		return build.FleetContents{Certificates: render.CertificatesOf(o), Deployed: routes.RevisionsOf(o), IsLarge: o.IsLarge()}
 	})))
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -89,9 +90,10 @@ func newestFirst(template string, cfgs []v1alpha1.HAProxyCfg) (checkpoints []*v1
 	return checkpoints[:min(len(checkpoints), maxCheckpoints)]
 }
 
-// addOutcomes adds the content of a file under its digest, if it has outcomes that can be decoded. It reports whether it has.
+// addOutcomes adds the content of a file under its digest, if it has outcomes or a chunk of them that can be decoded.
+// It reports whether that content is the whole file.
 func addOutcomes(contents map[string][]byte, file *v1alpha1.HAProxyGeneralFile) bool {
-	if file.Spec.Path != plan.OutcomesPath {
+	if pack.WholePath(file.Spec.Path) != plan.OutcomesPath {
 		return false
 	}
 
@@ -101,7 +103,7 @@ func addOutcomes(contents map[string][]byte, file *v1alpha1.HAProxyGeneralFile) 
 	}
 
 	contents[plan.Digest(content)] = content
-	return true
+	return !pack.IsChunk(file.Spec.Path)
 }
 
 // outcomesOf looks the outcomes of a checkpoint up in contents, which is keyed by digest.
@@ -112,11 +114,23 @@ func outcomesOf(template checkpoint.TemplateRef, cfg *v1alpha1.HAProxyCfg, conte
 		return found
 	}
 
-	i := slices.IndexFunc(p.Files, func(f plan.File) bool { return f.Path == plan.OutcomesPath })
-	if i < 0 {
-		found.Output = &checkpoint.Output{}
-	} else if content, matches := contents[p.Files[i].Digest]; matches {
-		found.Output = &checkpoint.Output{Artifacts: []checkpoint.Artifact{checkpoint.NewArtifact(checkpoint.General, plan.OutcomesPath, content)}}
+	var parts []checkpoint.Artifact
+	for _, file := range p.Files {
+		if pack.WholePath(file.Path) != plan.OutcomesPath {
+			continue
+		}
+
+		content, matches := contents[file.Digest]
+		if !matches {
+			return found
+		}
+
+		parts = append(parts, checkpoint.NewArtifact(checkpoint.General, file.Path, content))
+	}
+
+	found.Output = &checkpoint.Output{}
+	if parts != nil {
+		found.Output.Artifacts = pack.JoinChunks(parts)
 	}
 	return found
 }

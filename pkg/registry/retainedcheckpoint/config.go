@@ -91,12 +91,12 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 
 	view := found.(*views.RetainedCheckpoint)
 	path := options.(*views.RetainedCheckpointConfigOptions).Path
-	if i := slices.IndexFunc(view.Status.StoredFiles, func(a views.ArtifactStatus) bool { return a.Path == path }); i >= 0 && path != "" {
-		return s.file(view, &view.Status.StoredFiles[i])
+	if parts := inventory.PartsOf(view, path); len(parts) > 0 && path != "" {
+		return s.file(view, path, parts)
 	}
 	if slices.ContainsFunc(inventory.CertificatesOf(view), func(c views.Certificate) bool { return c.Path == path }) {
 		// A certificate in a pack is not among the stored files. Let file respond with 403 instead of 404.
-		return s.file(view, &views.ArtifactStatus{Family: views.FamilyCertificate, Path: path})
+		return s.file(view, path, []views.ArtifactStatus{{Family: views.FamilyCertificate}})
 	}
 
 	isPathOnDisk := view.Status.Configuration != nil && path == view.Status.Configuration.Path
@@ -119,29 +119,36 @@ func (s *ConfigStorage) configuration(view *views.RetainedCheckpoint) (runtime.O
 		}
 		return nil, newConflict(view.Name, "the checkpoint failed verification: "+message)
 	}
-	return &contentStreamer{
-		storage:     s,
-		view:        view,
-		description: "the configuration",
-		object:      views.ObjectReference{Kind: v1alpha1.KindCfg, Name: view.Status.StoredName},
-		size:        view.Status.Configuration.Size,
-		checksum:    view.Status.Configuration.SHA256,
-	}, nil
+
+	whole := storedPart{
+		object:   views.ObjectReference{Kind: v1alpha1.KindCfg, Name: view.Status.StoredName},
+		size:     view.Status.Configuration.Size,
+		checksum: view.Status.Configuration.SHA256,
+	}
+	return &contentStreamer{storage: s, view: view, description: "the configuration", parts: []storedPart{whole}, size: whole.size}, nil
 }
 
-func (s *ConfigStorage) file(view *views.RetainedCheckpoint, artifact *views.ArtifactStatus) (runtime.Object, error) {
-	path := artifact.Path
-	switch {
-	case !checkpoint.IsContentViewable(string(artifact.Family)):
-		return nil, apierrors.NewForbidden(configResource, view.Name,
-			fmt.Errorf("%s is a %s file; certificates, keys and CA bundles are never served", path, artifact.Family))
-	case artifact.Verdict != views.FileVerified || artifact.Object == nil:
-		return nil, newConflict(view.Name, fmt.Sprintf("file %s failed verification: %s", path, artifact.Message))
+// file serves the file at path. parts has that file itself, or its chunks.
+func (s *ConfigStorage) file(view *views.RetainedCheckpoint, path string, parts []views.ArtifactStatus) (runtime.Object, error) {
+	if parts[0].Path == path {
+		parts = parts[:1] // a damaged checkpoint can list a path twice
 	}
-	return &contentStreamer{
-		storage: s, view: view, description: "file " + path, object: *artifact.Object,
-		size: ptr.Deref(artifact.Size, 0), checksum: artifact.Checksum,
-	}, nil
+
+	streamer := &contentStreamer{storage: s, view: view, description: "file " + path}
+	for _, artifact := range parts {
+		switch {
+		case !checkpoint.IsContentViewable(string(artifact.Family)):
+			return nil, apierrors.NewForbidden(configResource, view.Name,
+				fmt.Errorf("%s is a %s file; certificates, keys and CA bundles are never served", path, artifact.Family))
+		case artifact.Verdict != views.FileVerified || artifact.Object == nil:
+			return nil, newConflict(view.Name, fmt.Sprintf("file %s failed verification: %s", path, artifact.Message))
+		}
+
+		part := storedPart{object: *artifact.Object, size: ptr.Deref(artifact.Size, 0), checksum: artifact.Checksum}
+		streamer.parts = append(streamer.parts, part)
+		streamer.size += part.size
+	}
+	return streamer, nil
 }
 
 var configResource = views.Resource("retainedcheckpoints/config")
@@ -157,7 +164,13 @@ type contentStreamer struct {
 	storage     *ConfigStorage
 	view        *views.RetainedCheckpoint
 	description string
-	// object is the object that stores the content.
+	// parts store the content, and size is the sum of their sizes.
+	parts []storedPart
+	size  int64
+}
+
+// storedPart is the content of one object.
+type storedPart struct {
 	object   views.ObjectReference
 	size     int64
 	checksum string
@@ -204,12 +217,30 @@ func acceptsText(accept string) bool {
 	})
 }
 
-// load fetches and verifies the content. It maps NotFound to 409 and other errors to 503. In
+// load fetches and joins all parts.
+func (t *contentStreamer) load(ctx context.Context) ([]byte, error) {
+	if len(t.parts) == 1 {
+		return t.loadPart(ctx, t.parts[0])
+	}
+
+	whole := make([]byte, 0, t.size)
+	for _, part := range t.parts {
+		content, err := t.loadPart(ctx, part)
+		if err != nil {
+			return nil, err
+		}
+
+		whole = append(whole, content...)
+	}
+	return whole, nil
+}
+
+// loadPart fetches and verifies the content of one object. It maps NotFound to 409 and other errors to 503. In
 // particular, it does not pass on 403, which would wrongly suggest that the client lacks a
 // permission.
-func (t *contentStreamer) load(ctx context.Context) ([]byte, error) {
+func (t *contentStreamer) loadPart(ctx context.Context, part storedPart) ([]byte, error) {
 	name := t.view.Name
-	content, err := t.storage.content(ctx, t.view.Namespace, t.object.Kind, t.object.Name, t.size)
+	content, err := t.storage.content(ctx, t.view.Namespace, part.object.Kind, part.object.Name, part.size)
 	if apierrors.IsNotFound(err) {
 		return nil, newConflict(name, t.description+" no longer exists")
 	}
@@ -217,8 +248,8 @@ func (t *contentStreamer) load(ctx context.Context) ([]byte, error) {
 		return nil, registry.NewUnavailable(configResource, name,
 			fmt.Sprintf("checkpoint %s: %s cannot be read: %v", name, t.description, err))
 	}
-	if got := checkpoint.FileChecksum(content); got != t.checksum {
-		return nil, newConflict(name, fmt.Sprintf("the stored content changed while it was read: expected %s, found %s", t.checksum, got))
+	if got := checkpoint.FileChecksum(content); got != part.checksum {
+		return nil, newConflict(name, fmt.Sprintf("the stored content changed while it was read: expected %s, found %s", part.checksum, got))
 	}
 	return content, nil
 }

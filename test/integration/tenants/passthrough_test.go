@@ -150,7 +150,7 @@ func (s *tenantSet) viewedPaths(kind string) (paths []views.RoutePath) {
 	checksum := s.output.Checksum()
 	pod := fleetstatus.Pod{Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: checksum}}
 	live := served.Live{Intent: fencing.Intent{Checksum: checksum}, Report: &fleetstatus.LeaderReport{Pods: []fleetstatus.Pod{pod}}}
-	for _, entry := range must(served.Load(checksum, files, nil)).Entries(live) {
+	for _, entry := range must(served.Standard.Load(checksum, files, nil)).Entries(live) {
 		if entry.Object.Kind == kind {
 			paths = append(paths, entry.Status.Routes...)
 		}

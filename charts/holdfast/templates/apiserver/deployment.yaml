@@ -1,5 +1,7 @@
 {{- if .Values.apiserver.enabled }}
-{{- $v := .Values.apiserver }}
+{{- $v := deepCopy .Values.apiserver }}
+{{- $fleets := include "holdfast.namespaces" . | fromJsonArray | len }}
+{{- include "holdfast.raiseMemory" (dict "root" . "values" $v "requests" (mul 768 $fleets) "limits" (mul 1280 $fleets)) }}
 {{- $args := list "--bind-address=$(POD_IP)" (printf "--secure-port=%d" (int $v.containerPort))
   "--tls-cert-file=/etc/holdfast/serving/tls.crt" "--tls-private-key-file=/etc/holdfast/serving/tls.key" }}
 {{- $fields := list "POD_IP" }}
@@ -24,10 +26,13 @@
 {{- with include "holdfast.routeFleets" . }}
 {{- $args = append $args (printf "--route-fleets=%s" .) }}
 {{- end }}
+{{- if include "holdfast.isLarge" . }}
+{{- $args = append $args "--large-fleets" }}
+{{- end }}
 {{- if $v.clusterWideWatches }}
 {{- /* The annotation restarts the server, which tries cluster-wide watches only when it starts. */}}
 {{- $annotations := merge (dict "retained.haproxy-haptic.org/cluster-wide-watches" "true") ($v.podAnnotations | default dict) }}
-{{- $v = set (deepCopy $v) "podAnnotations" $annotations }}
+{{- $_ := set $v "podAnnotations" $annotations }}
 {{- end }}
 {{- $served := concat (include "holdfast.namespaces" . | fromJsonArray) ($v.extraNamespaces | default list) | uniq }}
 {{- $args = append $args (printf "--namespaces=%s" (join "," $served)) }}

@@ -1,7 +1,8 @@
 {{- if .Values.recovery.enabled }}
 {{- /* It shares the controllers' values, so that its haproxy -c accepts the same checkpoints. */}}
 {{- $v := omit .Values.controller "updateStrategy" "topologySpreadConstraints" }}
-{{- $_ := set $v "resources" .Values.recovery.resources }}
+{{- $_ := set $v "resources" (deepCopy (.Values.recovery.resources | default dict)) }}
+{{- include "holdfast.raiseMemory" (dict "root" . "values" $v "requests" 896 "limits" 3072) }}
 {{- if not (kindIs "invalid" .Values.recovery.affinity) }}{{ $_ := set $v "affinity" .Values.recovery.affinity }}{{ end }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---

@@ -28,6 +28,11 @@
 {{- with include "holdfast.listeners" .root | fromYaml }}
 {{- $_ := merge $ingress (dict "listeners" .) }}
 {{- end }}
+{{- if include "holdfast.isLarge" .root }}
+{{- $_ := merge $ingress (dict "limits" (dict "capacity" "Large")) }}
+{{- else if eq (toString ($ingress.limits).capacity) "Large" }}
+{{- fail "spec.ingress.limits.capacity is Large, but the pods would lack the memory; set capacity=large instead" }}
+{{- end }}
 {{- $_ := set $spec "ingress" $ingress }}
 {{- end }}
 {{- toJson $spec }}

@@ -1,9 +1,14 @@
 {{- /* manifests/base/proxy/deployment.yaml explains the probes and hooks. */}}
-{{- $v := .Values.proxy }}
+{{- $v := deepCopy .Values.proxy }}
+{{- include "holdfast.raiseMemory" (dict "root" . "values" $v "requests" 768 "limits" 5120) }}
+{{- include "holdfast.raiseMemory" (dict "root" . "values" $v.agent "requests" 512 "limits" 1280) }}
 {{- $fields := list "POD_NAME" "POD_NAMESPACE" "POD_UID" "POD_IP" }}
 {{- $agentArgs := list "--dir=/var/lib/holdfast" "--tls-dir=/etc/holdfast/tls" "--max-old-workers=8" }}
 {{- if include "holdfast.localMetrics" . }}
 {{- $agentArgs = append $agentArgs "--health-listen=127.0.0.1:9445" }}
+{{- end }}
+{{- if include "holdfast.isLarge" . }}
+{{- $agentArgs = append $agentArgs "--large-fleet" }}
 {{- end }}
 {{- $agentEnv := list }}
 {{- if dig "limits" "memory" "" ($v.resources | default dict) }}
@@ -12,6 +17,7 @@
 {{- end }}
 {{- /* If proxy.auth is null, the container gets the agent's resources and security context. */}}
 {{- $auth := merge (dict "image" $v.agent.image) (deepCopy ($v.auth | default (pick $v.agent "resources" "containerSecurityContext"))) }}
+{{- include "holdfast.raiseMemory" (dict "root" . "values" $auth "requests" 64 "limits" 1280) }}
 {{- $podContext := $v.podSecurityContext | default dict }}
 {{- if and $podContext.fsGroup (not (kindIs "invalid" $podContext.runAsUser)) }}
 {{- $_ := set $auth "containerSecurityContext" (merge ($auth.containerSecurityContext | default dict) (dict "runAsUser" (add1 $podContext.runAsUser))) }}

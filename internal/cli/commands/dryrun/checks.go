@@ -163,7 +163,8 @@ func (r *run) checkHolds(ctx context.Context, before, after *rendering) *renderi
 
 // refusals returns the changes since base that would be held. base may be nil.
 func (r *rendering) refusals(base render.Snapshot, served render.ServedObjects) map[render.ObjectKey]render.Refusal {
-	return r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, admit.DefaultStoredBytes)
+	capacity := admit.Capacity{StoredBytes: admit.DefaultStoredBytes, IsLarge: r.renderer.IsLarge()}
+	return r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, capacity)
 }
 
 func describeRefusals(refused map[render.ObjectKey]render.Refusal) (messages []string) {

@@ -107,7 +107,7 @@ func (x *Export) leaveOutObject(id source.ObjectKey, what, why string) {
 // addFiles adds the verified files under the paths that they had on the proxies.
 func (x *Export) addFiles() {
 	files, left := x.report.Input.VerifiedFiles(x.checkpoint, x.Manifest.Secrets)
-	budget := checkpoint.NewBudget()
+	budget := checkpoint.NewLargeBudget()
 	for _, f := range files {
 		x.addFile(f, budget)
 	}

@@ -309,7 +309,8 @@ func holdExcess(decider *routes.Decider, objects *routes.Input) (problems []mode
 	}
 
 	refused := sets.New[model.Object]()
-	for _, outcome := range decider.Admit(objects, routes.Changes{Changed: all}, admit.DefaultStoredBytes) {
+	capacity := admit.Capacity{StoredBytes: admit.DefaultStoredBytes, IsLarge: decider.IsLarge()}
+	for _, outcome := range decider.Admit(objects, routes.Changes{Changed: all}, capacity) {
 		refused.Insert(outcome.From.Object)
 		problems = append(problems, outcome.Problems[0])
 	}

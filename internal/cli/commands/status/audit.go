@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/changes"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -220,7 +221,7 @@ func (a *openingAudit) checkAgainstLease(intent fencing.Intent, records []*views
 
 // usesIngressLibrary reports whether a checkpoint, which may be nil, is known to be from that library.
 func usesIngressLibrary(v *views.RetainedCheckpoint) bool {
-	isOutcomes := func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath }
+	isOutcomes := func(f views.ArtifactStatus) bool { return pack.WholePath(f.Path) == plan.OutcomesPath }
 	return v != nil && slices.ContainsFunc(v.Status.StoredFiles, isOutcomes)
 }
 

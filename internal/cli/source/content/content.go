@@ -133,7 +133,7 @@ func lacksOnlySecrets(v *views.RetainedCheckpoint) bool {
 // It also returns the paths of the files that got a placeholder.
 func outputWithoutSecrets(in *source.Input, c *source.Checkpoint) (output *checkpoint.Output, unread []string, err error) {
 	cfg := in.CheckpointIn(c.View.Namespace, c.View.Status.StoredName)
-	budget := checkpoint.NewBudget()
+	budget := checkpoint.NewLargeBudget()
 	output = &checkpoint.Output{ConfigurationPath: c.Verdict.ConfigurationPath}
 	output.Configuration, err = checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, budget)
 	if err != nil {
@@ -165,6 +165,7 @@ func outputWithoutSecrets(in *source.Input, c *source.Checkpoint) (output *check
 		output.Artifacts = append(output.Artifacts, checkpoint.Artifact{Descriptor: a.Descriptor, Content: content})
 	}
 
+	output.Artifacts = pack.JoinChunks(output.Artifacts)
 	for _, f := range packed {
 		unread = append(unread, f.Path)
 		output.Artifacts = append(output.Artifacts, placeholderFor(f))
@@ -265,6 +266,8 @@ func fetchOutput(ctx context.Context, c *source.Cluster, v *views.RetainedCheckp
 
 		output.Artifacts = append(output.Artifacts, artifact)
 	}
+
+	output.Artifacts = pack.JoinChunks(output.Artifacts)
 	return output, nil
 }
 

@@ -55,7 +55,7 @@ func unpackedPlan(in *source.Input, v *views.RetainedCheckpoint) (p *plan.Plan, 
 		return nil, nil, errIncomplete
 	}
 
-	budget := checkpoint.NewBudget()
+	budget := checkpoint.NewLargeBudget()
 	p, certificates, err := inventory.UnpackedPlan(cfg, func(path string) ([]byte, error) { return in.ReadVerified(v, path, budget) })
 	if err != nil {
 		return nil, nil, err

@@ -129,8 +129,8 @@ func (m *Manifest) ExpandFiles(base []File) error {
 		if edit.Keep < 0 || edit.Skip < 0 || edit.Skip > len(base)-edit.Keep {
 			return fieldError(fmt.Sprintf("file_edits.edits[%d]", i), "is outside the pod's list of files")
 		}
-		if len(files)+len(edit.Insert) > plan.MaxFiles {
-			return fieldError("file_edits", "exceeds the limit of %d files", plan.MaxFiles)
+		if len(files)+len(edit.Insert) > plan.LargeFiles {
+			return fieldError("file_edits", "exceeds the limit of %d files", plan.LargeFiles)
 		}
 
 		files = append(files, base[:edit.Keep]...)

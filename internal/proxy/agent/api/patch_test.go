@@ -29,7 +29,7 @@ func FuzzPatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, from, to []byte) {
 		base := manifestOf(from)
 		want := manifestOf(to)
-		if base.Validate() != nil || len(want.Files) > plan.MaxFiles {
+		if base.Validate() != nil || len(want.Files) > plan.LargeFiles {
 			return
 		}
 		got := want

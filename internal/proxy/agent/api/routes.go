@@ -84,16 +84,16 @@ const (
 // API limits. They bound the resources that one request or response can consume. Exceeding a limit
 // is an error that names the limit, unless noted otherwise.
 const (
-	// MaxManifestBytes limits the manifest part. It has room for plan.MaxFiles entries and
+	// MaxManifestBytes limits the manifest part. It has room for plan.LargeFiles entries and
 	// runtimeops.MaxOperations operations with the longest names.
-	MaxManifestBytes = 20 << 20
+	MaxManifestBytes = 28 << 20
 	// MaxTemplateNameBytes limits HeaderTemplateName. It is the Kubernetes limit for object names.
 	MaxTemplateNameBytes = 253
 	// MaxEpochBytes limits the body of an epoch announcement.
 	MaxEpochBytes = 4 << 10
 	// MaxResponseBytes limits the response that a client reads. It fits a State with a
-	// base64-encoded plan and plan.MaxFiles entries.
-	MaxResponseBytes = 48 << 20
+	// base64-encoded plan and plan.LargeFiles entries.
+	MaxResponseBytes = 96 << 20
 	// MaxMessageBytes limits error messages, including HAProxy's. Longer messages are truncated.
 	MaxMessageBytes = 8 << 10
 	// MaxEpochJump is how far an epoch may exceed a pod's nonzero epoch floor. Without this limit,

@@ -49,8 +49,8 @@ func (m *Manifest) Validate() error {
 }
 
 func validateFiles(files []File) error {
-	if len(files) > plan.MaxFiles {
-		return fieldError("files", "%d files exceed the limit of %d", len(files), plan.MaxFiles)
+	if len(files) > plan.LargeFiles {
+		return fieldError("files", "%d files exceed the limit of %d", len(files), plan.LargeFiles)
 	}
 
 	var total int64
@@ -66,8 +66,8 @@ func validateFiles(files []File) error {
 			return fieldError(field("digest"), "must be 16 lower-case hex digits")
 		case !IsProof(f.Proof):
 			return fieldError(field("proof"), "must be sha256: followed by 64 lower-case hex digits")
-		case f.Size < 0 || f.Size > plan.MaxApplyBytes:
-			return fieldError(field("size"), "must be between 0 and %d", int64(plan.MaxApplyBytes))
+		case f.Size < 0 || f.Size > plan.LargeApplyBytes:
+			return fieldError(field("size"), "must be between 0 and %d", int64(plan.LargeApplyBytes))
 		case !slices.Contains([]string{
 			plan.FileConfig, plan.FileMap, plan.FileCert, plan.FileCA, plan.FileCRTList, plan.FileGeneral,
 		}, f.Kind):
@@ -77,8 +77,8 @@ func validateFiles(files []File) error {
 		}
 	}
 
-	if total > plan.MaxApplyBytes {
-		return fieldError("files", "%d bytes exceed the limit of %d", total, int64(plan.MaxApplyBytes))
+	if total > plan.LargeApplyBytes {
+		return fieldError("files", "%d bytes exceed the limit of %d", total, int64(plan.LargeApplyBytes))
 	}
 	return validateTree(files)
 }

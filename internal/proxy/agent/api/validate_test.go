@@ -48,7 +48,7 @@ func TestValidateManifest(t *testing.T) {
 		{"total size too large", func(m *Manifest) {
 			for i := range 3 {
 				f := mapFile(fmt.Sprint(i))
-				f.Size = plan.MaxApplyBytes / 2
+				f.Size = plan.LargeApplyBytes / 2
 				m.Files = append(m.Files, f)
 			}
 		}, "files"},

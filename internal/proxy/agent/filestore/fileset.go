@@ -81,7 +81,7 @@ func (s *Set) ReadFile(l Layout, path string) ([]byte, error) {
 	}
 
 	defer file.Close()
-	content := make([]byte, min(declared.Size, plan.MaxApplyBytes))
+	content := make([]byte, min(declared.Size, plan.LargeApplyBytes))
 	_, err = io.ReadFull(file, content)
 	return content, err
 }
@@ -197,7 +197,7 @@ func LoadSet(l Layout, id string) (*Set, error) {
 		return nil, fmt.Errorf("slot of set %s contains set %q instead", id, loaded.ID)
 	}
 
-	blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), plan.MaxPlanBytes)
+	blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), plan.LargePlanBytes)
 	if err == nil && api.PlanProof(blob) == loaded.PlanProof {
 		loaded.Plan = blob
 	}
@@ -264,7 +264,7 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 	defer file.Close()
 
 	// The limit also sizes the copy buffer, which matters for thousands of small files.
-	got, err := api.Identify(io.LimitReader(file, min(info.Size(), plan.MaxApplyBytes)+1))
+	got, err := api.Identify(io.LimitReader(file, min(info.Size(), plan.LargeApplyBytes)+1))
 	return got, info.Mode().Perm(), err
 }
 

@@ -20,7 +20,7 @@ const (
 	// fillingFile is the temporary name of a filled configuration. It is outside FilesDir, which allows no other files.
 	fillingFile = "filling"
 	// maxFilledBytes leaves room for about a million servers.
-	maxFilledBytes = plan.MaxApplyBytes + 128<<20
+	maxFilledBytes = plan.LargeApplyBytes + 128<<20
 )
 
 // declaredPath returns the path below dir that has the declared content of a file.

@@ -16,7 +16,7 @@ import (
 // that was starting during a switch still find its files.
 const MaxGoodSets = 2
 
-// MaxUploads limits concurrent uploads, each of which can use plan.MaxApplyBytes of disk space. A
+// MaxUploads limits concurrent uploads, each of which can use plan.LargeApplyBytes of disk space. A
 // controller sends one at a time.
 const MaxUploads = 2
 

@@ -121,6 +121,7 @@ func newAgent(config Config, layout filestore.Layout, disk *filestore.Disk) *age
 		outputs:      map[string]*streamed.ParsedOutput{},
 		filled:       map[string]filledConfig{},
 	}
+	a.traffic.IsLargeFleet = config.LargeFleet
 	a.endpoints = streamed.New(streamed.Config{
 		Files: endpointfiles.In(layout.Dir), HAProxy: a.haproxy, MaxDraining: maxDraining, Failures: &a.traffic.Failures,
 	})

@@ -210,7 +210,7 @@ func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
 func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error, stage string) {
 	// Drain the body first. Otherwise a client that is still sending would see a broken connection
 	// instead of the response. The read deadline limits how long this takes.
-	_, _ = io.CopyN(io.Discard, r.Body, plan.MaxApplyBytes)
+	_, _ = io.CopyN(io.Discard, r.Body, plan.LargeApplyBytes)
 	var conflict *api.Conflict
 	var missing *api.Missing
 	var reqErr *requestError

@@ -241,7 +241,7 @@ func (a *agent) changedBackends(worker *runtimeapi.Client, ops []runtimeops.Oper
 
 // committedConfig reads the configuration of the committed set, which must exist.
 func (a *agent) committedConfig() (string, error) {
-	text, err := bounded.ReadFile(a.layout.Config(a.current.ID), plan.MaxApplyBytes)
+	text, err := bounded.ReadFile(a.layout.Config(a.current.ID), plan.LargeApplyBytes)
 	return string(text), err
 }
 

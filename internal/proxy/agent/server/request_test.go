@@ -101,7 +101,7 @@ func invalidRequests(t *testing.T, good client.ApplyRequest) []invalidRequest {
 		return []part{manifestPart(t, m), blob, config, filePart("a.map", "a b\n"), filePart(path, "x")}
 	}
 	tooMany := good.Manifest
-	for i := range plan.MaxFiles {
+	for i := range plan.LargeFiles {
 		tooMany.Files = append(tooMany.Files, api.Declare(api.File{Path: fmt.Sprint("f", i), Kind: plan.FileMap}, nil))
 	}
 	return []invalidRequest{
@@ -124,7 +124,7 @@ func invalidRequests(t *testing.T, good client.ApplyRequest) []invalidRequest {
 		{"truncated JSON", []part{{manifest.disposition, manifest.content[:len(manifest.content)-1]}}, api.StageManifest, "unexpected EOF"},
 		{"deeply nested JSON", []part{{manifest.disposition, `{"x":` + strings.Repeat("[", 1<<20)}}, api.StageManifest, "levels of nesting"},
 		{"a manifest that is too large", []part{{manifest.disposition, strings.Repeat(" ", api.MaxManifestBytes+1)}}, api.StageManifest, "exceeds"},
-		{"a plan that is too large", []part{manifest, {blob.disposition, strings.Repeat("x", plan.MaxPlanBytes+1)}}, api.StageParts, "exceeds"},
+		{"a plan that is too large", []part{manifest, {blob.disposition, strings.Repeat("x", plan.LargePlanBytes+1)}}, api.StageParts, "exceeds"},
 		{"a plan sent twice", []part{manifest, blob, blob}, api.StageParts, "sent twice"},
 		{"unknown mode", []part{{manifest.disposition, strings.Replace(manifest.content, `"auto"`, `"revert_lkg"`, 1)}}, api.StageManifest, "must be auto or reload"},
 

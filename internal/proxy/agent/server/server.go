@@ -53,6 +53,7 @@ type Config struct {
 	MinReloadInterval  time.Duration
 	MaxOldWorkers      int
 	HAProxyMemoryLimit int64
+	LargeFleet         bool
 
 	// Version is the agent version reported in the state.
 	Version string
@@ -79,6 +80,7 @@ func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 		"minimum time between reloads, at most 1m; an earlier reload is deferred until the interval has passed")
 	flags.IntVar(&c.MaxOldWorkers, "max-old-workers", defaultMaxOldWorkers,
 		"maximum number of old HAProxy workers; at the limit, one old worker's connections are closed before the next reload")
+	flags.BoolVar(&c.LargeFleet, "large-fleet", false, "name 10,000 pairs of Ingress and Service in the traffic metrics instead of 4,000, for a fleet with the capacity Large")
 	memoryLimit, _ := strconv.ParseInt(env("HAPROXY_MEMORY_LIMIT"), 10, 64) // The downward API writes a number, or the variable is unset.
 	flags.Int64Var(&c.HAProxyMemoryLimit, "haproxy-memory-limit", memoryLimit,
 		"memory limit of HAProxy's container in bytes; the agent ends stalled HTTP/2 streams to stay below it, unless it is 0 (default from $HAPROXY_MEMORY_LIMIT)")

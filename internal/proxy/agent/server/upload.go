@@ -28,7 +28,7 @@ import (
 const uploadTimeout = 60 * time.Second
 
 // maxParts limits the parts of one request: the manifest, the plan and the files.
-const maxParts = plan.MaxFiles + 2
+const maxParts = plan.LargeFiles + 2
 
 // receive reads an apply request into up. It validates the manifest before writing anything to
 // disk. On success, the caller owns up.staging; on error, the staging directory is already
@@ -196,14 +196,14 @@ func (up *upload) fileContent(part *multipart.Part, file api.File) (io.Reader, e
 // planContent returns the unverified content of the plan's part.
 func (up *upload) planContent(part *multipart.Part) ([]byte, error) {
 	if up.isDiff(part) {
-		return applyDiff(up.base.Plan, part, plan.MaxPlanBytes)
+		return applyDiff(up.base.Plan, part, plan.LargePlanBytes)
 	}
 	content, err := up.partReader(part)
 	if err != nil {
 		return nil, err
 	}
 	// Allocate an eighth more than the previous plan needed. Growing the buffer would cost more than decompressing.
-	return bounded.ReadInto(make([]byte, 0, len(up.base.Plan)*9/8), content, plan.MaxPlanBytes)
+	return bounded.ReadInto(make([]byte, 0, len(up.base.Plan)*9/8), content, plan.LargePlanBytes)
 }
 
 func (up *upload) isDiff(part *multipart.Part) bool {
@@ -293,7 +293,7 @@ func openMultipart(w http.ResponseWriter, r *http.Request, timeout time.Duration
 		return nil, fmt.Errorf("setting request deadlines: %w", err)
 	}
 
-	r.Body = http.MaxBytesReader(w, r.Body, plan.MaxApplyBytes)
+	r.Body = http.MaxBytesReader(w, r.Body, plan.LargeApplyBytes)
 	form, err := r.MultipartReader()
 	if err != nil {
 		return nil, badRequest(api.StageRequest, "%w", err)

@@ -107,7 +107,7 @@ func (b *backends) load(dir string) (*configuration, error) {
 		}
 	}
 
-	text, err := io.ReadAll(io.LimitReader(file, plan.MaxApplyBytes))
+	text, err := io.ReadAll(io.LimitReader(file, plan.LargeApplyBytes))
 	if err != nil {
 		return nil, err
 	}
