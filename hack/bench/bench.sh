@@ -10,6 +10,7 @@
 #	hack/bench/bench.sh soak -soak 1h        # looks for leaks in such a fleet
 #
 # With FROM=built-checkout, the ordinary benchmark measures the binaries and manifests of that checkout.
+# With CAPACITY=large, it installs a large fleet, and fills it with 8,000 applications.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -89,6 +90,11 @@ if [[ $1 == ordinary ]]; then
 	mkdir -p "$work/test/bench"
 	cp -r "$checkout/manifests" "$work"
 	cp -r test/bench/ordinary-manifests "$work/test/bench"
+	if [[ ${CAPACITY:-} == large ]]; then
+		# A test of the chart checks that this component equals the value capacity=large.
+		echo 'components: [../../../manifests/components/large-fleet]' >>"$work/test/bench/ordinary-manifests/kustomization.yaml"
+		set -- -large 8000 "$@"
+	fi
 	start "$bin" "$work/test/bench/ordinary-manifests"
 elif [[ $1 == commands ]]; then
 	set -- -plugin "$bin/kubectl-retained" -kubectl "$bin/kubectl" -only "$@"

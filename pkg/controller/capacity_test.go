@@ -168,3 +168,55 @@ func TestCapacity_FleetTooLargeForStrictModeKeepsItsRoutes(t *testing.T) {
 		s.ExpectHeld()
 	})
 }
+
+func TestCapacity_RaisingAndLoweringLosesNoRoute(t *testing.T) {
+	effort.SkipIfShort(t)
+	runSmallFleet(t, func(t *testing.T, s *Scenario) {
+		setCapacity := func(capacity v1alpha1.FleetCapacity) {
+			s.UseIngressLibrary(fmt.Sprintf("limits: {capacity: %s}", capacity), "[{hosts: [shop.example], secretName: tls}]")
+			s.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
+			s.Apply()
+			Pass(time.Minute)
+		}
+		countRoutes := func() int { return s.CountServed("maps/prefix.map", "filler.example") }
+		s.Restart()
+		s.Fill()
+		standard := countRoutes()
+
+		// The template alone admits nothing more, because the pods may lack the memory.
+		setCapacity(v1alpha1.CapacityLarge)
+		s.ExpectCondition(v1alpha1.ConditionCapacityAvailable, "False AboveHighWaterMark", "without --large-fleet")
+		if got := countRoutes(); got != standard {
+			t.Errorf("the filler has %d routes without the flag, want %d", got, standard)
+		}
+
+		s.LargeFleet = true
+		s.Restart()
+		large := countRoutes()
+		if large <= standard {
+			t.Fatalf("the filler has %d routes in a large fleet, want more than %d", large, standard)
+		}
+
+		// A fleet that does not fit stays large, and keeps renewing certificates, under a new leader too.
+		setCapacity(v1alpha1.CapacityStandard)
+		for _, step := range []func(){func() {}, func() { s.Restart() }} {
+			step()
+			renewed := s.SetCertificate("shop/tls", true)
+			Pass(10 * time.Second)
+			s.ExpectServed(renewed)
+			s.ExpectCondition(v1alpha1.ConditionValidated, "False TooLarge", "of the standard capacity")
+			if got := countRoutes(); got != large {
+				t.Errorf("the filler has %d routes, want %d", got, large)
+			}
+		}
+
+		for _, length := range []int{1499, 1000, 200, 20} {
+			for i := range 12 {
+				s.Remove("Ingress", fmt.Sprintf("filler/f%d-%d", length, i))
+			}
+		}
+
+		Pass(10 * time.Minute)
+		s.ExpectCondition(v1alpha1.ConditionValidated, "True Accepted", "")
+	})
+}

@@ -42,6 +42,7 @@ type ordinarySettings struct {
 	medium, large          int
 	memoryChanges, repeats int
 	memoryInterval         time.Duration
+	traffic                bool
 }
 
 func (s *ordinarySettings) addFlags() {
@@ -62,6 +63,7 @@ func (s *ordinarySettings) addFlags() {
 	flag.StringVar(&s.plugin, "plugin", "bin/kubectl-retained", "path of the kubectl plugin, for the row rollback")
 	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the soak")
 	flag.IntVar(&s.large, "large", 3000, "number of applications in the ordinary benchmark")
+	flag.BoolVar(&s.traffic, "traffic", false, "send requests during all rows of the ordinary benchmark, and count those that fail")
 	flag.IntVar(&s.repeats, "repeats", 5, "number of measurements in the rows rollback, failover and recovery, and of the commands that have a target")
 	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")
 	flag.DurationVar(&s.memoryInterval, "memory-interval", time.Second, "time between two changes in the row memory")
@@ -114,9 +116,16 @@ func measureOrdinary(ctx context.Context, c *cluster, s settings, results *repor
 		return err
 	}
 
-	var failures error
+	r.logConditions(ctx)
+	if !s.ordinary.traffic {
+		return r.measureRows(ctx)
+	}
+	return alongside(ctx, r.trafficClient(), func() error { return r.measureRows(ctx) })
+}
+
+func (r *ordinaryRun) measureRows(ctx context.Context) (failures error) {
 	for _, row := range ordinaryRows() {
-		if !slices.Contains(s.ordinary.rows, row.name) || ctx.Err() != nil {
+		if !slices.Contains(r.ordinary.rows, row.name) || ctx.Err() != nil {
 			continue
 		}
 		logf("  row %s", row.name)

@@ -125,6 +125,23 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			proxy + pod + "initContainers.0.image":               "holdfast-agent:t",
 			proxy + pod + "initContainers.0.args":                "[--dir=/var/lib/holdfast]",
 		}},
+		{
+			"a large fleet keeps higher and removed amounts of memory",
+			"{capacity: large, controller: {resources: {limits: {memory: 4Gi}}}, recovery: {resources: {limits: {memory: 1G}}}, proxy: {resources: {limits: null}}}",
+			map[string]string{
+				controller + container + "resources":      "{requests: {cpu: 100m, memory: 1792Mi}, limits: {memory: 4Gi}}",
+				controller + container + "env.1":          "{name: GOMEMLIMIT, value: 2048MiB}",
+				recovery + container + "resources.limits": "{memory: 3072Mi}",
+				proxy + container + "resources.limits":    "null",
+			},
+		},
+		{"the API server grows with each large fleet", "{capacity: large, namespaces: [a, b]}", map[string]string{
+			apiserver + container + "resources.limits.memory": "2560Mi",
+		}},
+		{"the first step of lowering the capacity", "{capacity: large, spec: {ingress: {limits: {capacity: Standard}}}}", map[string]string{
+			"HAProxyTemplateConfig/edge/edge spec.ingress.limits.capacity": "Standard",
+			controller + container + "resources.limits.memory":             "3072Mi",
+		}},
 		{"GOMEMLIMIT follows the limit", "controller: {resources: {limits: {memory: 1.5Gi}}}\napiserver: {resources: {limits: null}}", map[string]string{
 			controller + container + "env.1": "{name: GOMEMLIMIT, value: 768MiB}",
 			apiserver + container + "env.0":  "{name: GOMEMLIMIT, value: 'off'}",
@@ -249,6 +266,7 @@ func TestChart_SecondFleetSharesNoObject(t *testing.T) {
 
 func TestChart_RejectsInvalidValues(t *testing.T) {
 	for values, want := range map[string]string{
+		"spec: {ingress: {limits: {capacity: Large}}}": "set capacity=large",
 		"mode: some":                                             "schema",
 		"namespaces: [Edge]":                                     "schema",
 		"registry: example.org":                                  "schema",

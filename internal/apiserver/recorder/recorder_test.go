@@ -472,6 +472,34 @@ func TestContent_HasAVersionOfEachSecretFile(t *testing.T) {
 	})
 }
 
+func TestContent_JoinsChunks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		read := func() *record.Content {
+			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, maxContentBytes, func() *record.Content { return nil })
+			if err != nil {
+				w.Fatal(err)
+			}
+			content.Shape = ""
+			return content
+		}
+		w.promote("a", 0)
+		whole := read()
+
+		s := &w.state.Checkpoints[0].Status
+		s.StoredFiles = s.StoredFiles[1:]
+		for i, text := range []string{"pay.exa", "mple a"} {
+			path := fmt.Sprintf("%s.holdfast-chunk-%03d", hostsMap, i)
+			w.objects.Store(path, text)
+			s.StoredFiles = append(s.StoredFiles, views.ArtifactStatus{
+				Family: views.FamilyMap, Path: path, Checksum: checkpoint.FileChecksum([]byte(text)), Object: &views.ObjectReference{Name: path},
+			})
+		}
+		if diff := cmp.Diff(whole, read()); diff != "" {
+			w.Errorf("content (-whole +chunks):\n%s", diff)
+		}
+	})
+}
+
 func TestContent_DoesNotDependOnPacking(t *testing.T) {
 	inWorld(t, func(w *world) {
 		read := func() *record.Content {

@@ -339,7 +339,12 @@ func FuzzCapacity(f *testing.F) {
 			next = hostileRoutes(seed)
 		}
 		fleet.setStrict(strict)
+		changes := fleet.attempt.Changes
+		empty := fleet.build(nil, func() { fleet.attempt.Changes = changes })
 		output, usage := fleet.fill(next)
+		if !strict {
+			checkMainBytes(t, empty, output)
+		}
 		counted := output.Routes.Usage
 		if usage.Measured > counted.Fullness(admit.Capacity{StoredBytes: limit}) {
 			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Fullness(admit.Capacity{StoredBytes: limit}))

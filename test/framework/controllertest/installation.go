@@ -69,6 +69,8 @@ type Installation struct {
 	StatusPatches *sync.Map
 	// SizeLimit, if set, lowers the size limit of a checkpoint.
 	SizeLimit int
+	// LargeFleet is the flag --large-fleet of the controllers that start.
+	LargeFleet bool
 	// RealPacing stores checkpoints as soon as in production, instead of after the publish interval.
 	RealPacing bool
 	pods       int
@@ -112,7 +114,7 @@ func (AcceptingChecker) Check(context.Context, *checkpoint.Output, check.Priorit
 // Start runs a controller until it is stopped.
 func (in *Installation) Start(name string, edits ...func(*controller.Options)) *Process {
 	in.T.Helper()
-	options := controller.Options{Namespace: Namespace, Template: TemplateName, Identity: name, AgentPort: 9444}
+	options := controller.Options{Namespace: Namespace, Template: TemplateName, Identity: name, AgentPort: 9444, LargeFleet: in.LargeFleet}
 	for _, edit := range edits {
 		edit(&options)
 	}

@@ -201,3 +201,15 @@ func TestMetrics_BucketsAreCloseToEachLatency(t *testing.T) {
 		}
 	}
 }
+
+func TestMetrics_LargeFleetNamesEachApplication(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	m := NewMetrics(registry)
+	m.IsLargeFleet = true
+	for i := range maxOwners + 1 {
+		m.record(fmt.Sprintf("<6>200 -- 0 0 b|team-%d|site|web", i))
+	}
+	if got := gather(t, registry)[fmt.Sprintf("site,team-%d,web,2xx", maxOwners)]; got != 1 {
+		t.Errorf("the last application has %v requests, want 1", got)
+	}
+}
