@@ -514,6 +514,15 @@ spec:
                         maximum: 65536
                         minimum: 0
                         type: integer
+                      capacity:
+                        description: |-
+                          capacity is Standard, for about 3,000 applications, or Large, for about 8,000. Large needs pods with more memory,
+                          and has no effect until the controllers run with --large-fleet. The chart's value capacity sets all of that.
+                          A change to Standard is rejected until the fleet fits. Strict mode ignores Large. Defaults to Standard.
+                        enum:
+                        - Standard
+                        - Large
+                        type: string
                       keepAliveSeconds:
                         description: |-
                           keepAliveSeconds is how long a client's connection may be idle between requests. It must exceed the
