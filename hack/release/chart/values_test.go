@@ -127,7 +127,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 		}},
 		{
 			"a large fleet keeps higher and removed amounts of memory",
-			"{capacity: large, controller: {resources: {limits: {memory: 4Gi}}}, recovery: {resources: {limits: {memory: 1G}}}, proxy: {resources: {limits: null}}}",
+			"capacity: large\ncontroller: {resources: {limits: {memory: 4Gi}}}\nrecovery: {resources: {limits: {memory: 1G}}}\nproxy: {resources: {limits: null}}",
 			map[string]string{
 				controller + container + "resources":      "{requests: {cpu: 100m, memory: 1792Mi}, limits: {memory: 4Gi}}",
 				controller + container + "env.1":          "{name: GOMEMLIMIT, value: 2048MiB}",
@@ -135,10 +135,10 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 				proxy + container + "resources.limits":    "null",
 			},
 		},
-		{"the API server grows with each large fleet", "{capacity: large, namespaces: [a, b]}", map[string]string{
+		{"the API server grows with each large fleet", "capacity: large\nnamespaces: [a, b]", map[string]string{
 			apiserver + container + "resources.limits.memory": "2560Mi",
 		}},
-		{"the first step of lowering the capacity", "{capacity: large, spec: {ingress: {limits: {capacity: Standard}}}}", map[string]string{
+		{"the first step of lowering the capacity", "capacity: large\nspec: {ingress: {limits: {capacity: Standard}}}", map[string]string{
 			"HAProxyTemplateConfig/edge/edge spec.ingress.limits.capacity": "Standard",
 			controller + container + "resources.limits.memory":             "3072Mi",
 		}},

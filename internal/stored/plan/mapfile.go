@@ -79,7 +79,7 @@ func SharedMapEntries(content []byte, earlier []MapEntry) []MapEntry {
 	var entries []MapEntry
 	for key, value := range rawMapLines(content) {
 		if entries == nil {
-			entries = make([]MapEntry, 0, min(1+bytes.Count(content, []byte("\n")), MaxMapEntries))
+			entries = make([]MapEntry, 0, min(1+bytes.Count(content, []byte("\n")), Standard.MapEntries()))
 		}
 
 		nearby := earlier[:min(len(earlier), 1+maxSkippedEntries)]
