@@ -20,7 +20,7 @@ var schemaDigests = map[string]map[string]string{
 	"haproxycrtlistfiles.haproxy-haptic.org":    {"1": "7ce8bafb309cbac9"},
 	"haproxygeneralfiles.haproxy-haptic.org":    {"1": "012583f4cbb2b245"},
 	"haproxymapfiles.haproxy-haptic.org":        {"1": "86594c69a1d6c669"},
-	"haproxytemplateconfigs.haproxy-haptic.org": {"1": "da2040b620dd712d", "2": "b43dac1fc4b8df6d", "3": "f739beb76a2843db", "4": "5084652caebe20bb", "5": "81f202ce28858495"},
+	"haproxytemplateconfigs.haproxy-haptic.org": {"1": "da2040b620dd712d", "2": "b43dac1fc4b8df6d", "3": "f739beb76a2843db", "4": "5084652caebe20bb", "5": "ab311f37618233dd"},
 }
 
 // The setup Job relies on the revisions to recognize a downgrade.

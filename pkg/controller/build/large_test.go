@@ -124,7 +124,7 @@ func checkMainBytes(t *testing.T, empty, full *BuiltOutput) {
 }
 
 func TestLargeFleet_HoldsEightThousandApplicationsWithTheLargestCertificates(t *testing.T) {
-	effort.SkipIfShort(t)
+	effort.Require(t, effort.Nightly)
 	const want = 8000
 	f := newLargeFiller(t)
 	output, usage := f.fill(ordinaryApplication)

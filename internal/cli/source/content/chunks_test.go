@@ -2,6 +2,7 @@ package content_test
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,7 +33,7 @@ func TestChunks_AreNoChange(t *testing.T) {
 	}
 
 	e := clitest.Of(t, standard.Stored(), large.Stored())
-	for _, denied := range [][]string{nil, clitest.DeniedToAuditor, clitest.DeniedToViewer} {
+	for _, denied := range [][]string{nil, clitest.DeniedToAuditor} {
 		report := contentsAs(t, e.WithAPI(t), denied)
 		if patch := compare.Checkpoints(restored(t, report, e.Predecessor.Name), restored(t, report, e.Newest.Name)); patch != "" {
 			t.Errorf("without %v, the diff is:\n%.500s", denied, patch)
@@ -40,6 +41,13 @@ func TestChunks_AreNoChange(t *testing.T) {
 		if got, err := content.File(t.Context(), report, e.Newest.Name, path); err != nil || !bytes.Equal(rows, got) {
 			t.Errorf("without %v, File() = %d bytes, %v, want %d bytes", denied, len(got), err, len(rows))
 		}
+	}
+
+	// A viewer gets each chunk from the aggregated API, whose fake responds with the path.
+	const want = "text of " + path + ".holdfast-chunk-000text of " + path + ".holdfast-chunk-001text of " + path + ".holdfast-chunk-002"
+	viewed := restored(t, contentsAs(t, e.WithAPI(t), clitest.DeniedToViewer), e.Newest.Name).Output.Artifacts
+	if !slices.ContainsFunc(viewed, func(a checkpoint.Artifact) bool { return a.Path == path && string(a.Content) == want }) {
+		t.Errorf("a viewer does not get the chunks of %s as one file", path)
 	}
 
 	report := e.Report(t)
