@@ -170,7 +170,7 @@ func TestDecode_RejectsInvalidInput(t *testing.T) {
 		{name: "a plan without a version", raw: `{"id":""}`, want: &SchemaError{Version: 0}},
 		{name: "a newer schema version with a different structure", raw: `{"files":"somewhere","schemaVersion":2}`, want: &SchemaError{Version: 2}},
 		{name: "version 2 of another writer", raw: strings.Replace(minimal, `:1,`, `:2,`, 1), want: &SchemaError{Version: 2}},
-		{name: "a newer packed plan", raw: strings.Replace(minimal, `:1,`, `:4,"holdfastRoutes":0,`, 1), want: &SchemaError{Version: 3}},
+		{name: "a newer packed plan", raw: strings.Replace(minimal, `:1,`, `:4,"holdfastRoutes":0,`, 1), want: &SchemaError{Version: 4}},
 		{name: "one section too many", raw: sections(MaxSections + 1), want: &LimitError{What: LimitSections, Limit: MaxSections}},
 		{name: "one file too many", raw: files(MaxFiles + 1), want: &LimitError{What: LimitFiles, Limit: MaxFiles}},
 		{
