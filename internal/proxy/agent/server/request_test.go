@@ -115,7 +115,7 @@ func invalidRequests(t *testing.T, good client.ApplyRequest) []invalidRequest {
 		{"a path that differs in case", withPath("A.map"), api.StageManifest, "differ only in case"},
 		{"a directory that is a file", withPath("a.map/b"), api.StageManifest, "which is a file"},
 		{"256 bytes of path", withPath(strings.Repeat("x", 256)), api.StageManifest, "the limit is 255"},
-		{"8,194 files", []part{manifestPart(t, tooMany)}, api.StageManifest, "exceed the limit of 8192"},
+		{"20,482 files", []part{manifestPart(t, tooMany)}, api.StageManifest, "exceed the limit of 20480"},
 		{"unknown field", []part{{manifest.disposition, `{"no_such_member":[]}`}}, api.StageManifest, "unknown field"},
 		{"duplicate field", []part{{manifest.disposition, strings.Replace(manifest.content, "{", `{"mode":"reload",`, 1)}}, api.StageManifest, "duplicate object member name"},
 		{"upper-case field", []part{{manifest.disposition, strings.Replace(manifest.content, `"mode"`, `"MODE"`, 1)}}, api.StageManifest, "unknown field"},
