@@ -77,7 +77,7 @@ func BenchmarkEdit(b *testing.B) {
 					in.GatewayAPI.Routes[0] = new(*in.GatewayAPI.Routes[0])
 				}
 
-				d.Admit(in, changes, 2*admit.DefaultStoredBytes)
+				d.Admit(in, changes, admit.Capacity{StoredBytes: 2 * admit.DefaultStoredBytes})
 				result := d.Decide(in)
 				EncodeOutcomes(result, StoredTemplate{})
 				for _, name := range []string{"sites", "string-prefix", "settings", "gateway-paths"} {

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
@@ -87,7 +88,7 @@ func TestAdmit_RoutesAndGateways(t *testing.T) {
 		}
 		changes.Before.GatewayAPI = gatewayObjectsOf(t, before...)
 
-		refused := d.Admit(&Input{Objects: Objects{GatewayAPI: gatewayObjectsOf(t, slices.Sorted(maps.Values(candidate))...)}}, changes, 192<<10)
+		refused := d.Admit(&Input{Objects: Objects{GatewayAPI: gatewayObjectsOf(t, slices.Sorted(maps.Values(candidate))...)}}, changes, admit.Capacity{StoredBytes: 192 << 10})
 		for _, o := range refused {
 			changes.Changed.Delete(o.From.Object)
 		}
@@ -189,7 +190,7 @@ func TestAdmit_ChargesRouteBeforeItsGatewayIsMerged(t *testing.T) {
 	route := Objects{GatewayAPI: gatewayObjectsOf(t, routeLine("small/large", "a.org, b.org, c.org", webBackend))}
 	changes := Changes{Changed: sets.New(route.GatewayAPI.Routes[0].Object())}
 	for state, in := range map[string]*Input{"waiting": {Objects: route, Waiting: parent}, "held": {Objects: route, Held: parent}} {
-		if refused := d.Admit(in, changes, 1<<20); len(refused) != 1 {
+		if refused := d.Admit(in, changes, admit.Capacity{StoredBytes: 1 << 20}); len(refused) != 1 {
 			t.Errorf("%s Gateway: refused = %v, want the route", state, refused)
 		}
 	}

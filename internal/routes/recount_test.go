@@ -58,8 +58,8 @@ func TestDecider_CountsLikeANewOneAfterRandomEdits(t *testing.T) {
 	for step := range 400 {
 		edited, changes := randomEdit(t, random, base)
 		in := &Input{Objects: edited}
-		want := (&Decider{Options: options}).Admit(in, changes, admit.DefaultStoredBytes)
-		if got := reused.Admit(in, changes, admit.DefaultStoredBytes); !reflect.DeepEqual(want, got) {
+		want := (&Decider{Options: options}).Admit(in, changes, admit.Standard)
+		if got := reused.Admit(in, changes, admit.Standard); !reflect.DeepEqual(want, got) {
 			t.Fatalf("step %d: refusals = %v, want %v", step, got, want)
 		}
 		if len(want) > 0 {
@@ -70,7 +70,7 @@ func TestDecider_CountsLikeANewOneAfterRandomEdits(t *testing.T) {
 		base = edited
 		got := reused.Decide(in).Usage
 		if step%50 == 0 {
-			reused.Admit(&Input{}, Changes{}, admit.DefaultStoredBytes) // must not change the reported usage
+			reused.Admit(&Input{}, Changes{}, admit.Standard) // must not change the reported usage
 		}
 		if want := (&Decider{Options: options}).Decide(in).Usage; !reflect.DeepEqual(want, got) {
 			t.Fatalf("step %d: usage = %+v, want %+v", step, got, want)

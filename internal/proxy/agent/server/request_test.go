@@ -101,7 +101,7 @@ func invalidRequests(t *testing.T, good client.ApplyRequest) []invalidRequest {
 		return []part{manifestPart(t, m), blob, config, filePart("a.map", "a b\n"), filePart(path, "x")}
 	}
 	tooMany := good.Manifest
-	for i := range plan.MaxFiles {
+	for i := range plan.LargeFiles {
 		tooMany.Files = append(tooMany.Files, api.Declare(api.File{Path: fmt.Sprint("f", i), Kind: plan.FileMap}, nil))
 	}
 	return []invalidRequest{
@@ -115,7 +115,7 @@ func invalidRequests(t *testing.T, good client.ApplyRequest) []invalidRequest {
 		{"a path that differs in case", withPath("A.map"), api.StageManifest, "differ only in case"},
 		{"a directory that is a file", withPath("a.map/b"), api.StageManifest, "which is a file"},
 		{"256 bytes of path", withPath(strings.Repeat("x", 256)), api.StageManifest, "the limit is 255"},
-		{"8,194 files", []part{manifestPart(t, tooMany)}, api.StageManifest, "exceed the limit of 8192"},
+		{"20,482 files", []part{manifestPart(t, tooMany)}, api.StageManifest, "exceed the limit of 20480"},
 		{"unknown field", []part{{manifest.disposition, `{"no_such_member":[]}`}}, api.StageManifest, "unknown field"},
 		{"duplicate field", []part{{manifest.disposition, strings.Replace(manifest.content, "{", `{"mode":"reload",`, 1)}}, api.StageManifest, "duplicate object member name"},
 		{"upper-case field", []part{{manifest.disposition, strings.Replace(manifest.content, `"mode"`, `"MODE"`, 1)}}, api.StageManifest, "unknown field"},
@@ -124,7 +124,7 @@ func invalidRequests(t *testing.T, good client.ApplyRequest) []invalidRequest {
 		{"truncated JSON", []part{{manifest.disposition, manifest.content[:len(manifest.content)-1]}}, api.StageManifest, "unexpected EOF"},
 		{"deeply nested JSON", []part{{manifest.disposition, `{"x":` + strings.Repeat("[", 1<<20)}}, api.StageManifest, "levels of nesting"},
 		{"a manifest that is too large", []part{{manifest.disposition, strings.Repeat(" ", api.MaxManifestBytes+1)}}, api.StageManifest, "exceeds"},
-		{"a plan that is too large", []part{manifest, {blob.disposition, strings.Repeat("x", plan.MaxPlanBytes+1)}}, api.StageParts, "exceeds"},
+		{"a plan that is too large", []part{manifest, {blob.disposition, strings.Repeat("x", plan.LargePlanBytes+1)}}, api.StageParts, "exceeds"},
 		{"a plan sent twice", []part{manifest, blob, blob}, api.StageParts, "sent twice"},
 		{"unknown mode", []part{{manifest.disposition, strings.Replace(manifest.content, `"auto"`, `"revert_lkg"`, 1)}}, api.StageManifest, "must be auto or reload"},
 
