@@ -96,7 +96,7 @@ func TestDiff(t *testing.T) {
 			want: []Operation{{Kind: OpServerAdd, Backend: "b", Server: "s0", Address: "::1", Port: 1, Disabled: true}, {Kind: OpServerDelete, Backend: "b", Server: "s1"}}},
 		{name: "backend added before the map entry that routes to it", change: func(s *planSpec) {
 			s.backends["apps"] = profileOnlyBackend()
-			setRows(append(baseSpec().maps["m.map"], plan.MapEntry{"k4", "apps"})...)(s)
+			setRows(append(baseSpec().maps["m.map"], row("k4", "apps"))...)(s)
 		}, want: []Operation{
 			{Kind: OpBackendAdd, Backend: "apps", Profile: "services"},
 			{Kind: OpServerAdd, Backend: "apps", Server: "s1", Address: "10.0.0.1", Port: 80},
@@ -111,16 +111,16 @@ func TestDiff(t *testing.T) {
 			{Kind: OpBackendDelete, Backend: "app"},
 		}},
 		{name: "only comments changed", change: editBackend("b", func(b *plan.Backend) { b.CommentsDigest = "other" })},
-		{name: "map entry appended", change: setRows(plan.MapEntry{"k1", "a"}, plan.MapEntry{"k2", "b"}, plan.MapEntry{"k3", "c"}, plan.MapEntry{"k ü", "d"}),
+		{name: "map entry appended", change: setRows(row("k1", "a"), row("k2", "b"), row("k3", "c"), row("k ü", "d")),
 			want: []Operation{{Kind: OpMapAdd, Path: "m.map", Key: "k ü", Value: "d"}}},
-		{name: "map entries deleted, set and added", change: setRows(plan.MapEntry{"k2", "x y"}, plan.MapEntry{"k3", "c"}, plan.MapEntry{"k3", "d"}),
+		{name: "map entries deleted, set and added", change: setRows(row("k2", "x y"), row("k3", "c"), row("k3", "d")),
 			want: replace},
-		{name: "map value changed", change: setRows(plan.MapEntry{"k1", "a"}, plan.MapEntry{"k2", "x y"}, plan.MapEntry{"k3", "c"}),
+		{name: "map value changed", change: setRows(row("k1", "a"), row("k2", "x y"), row("k3", "c")),
 			want: []Operation{{Kind: OpMapSet, Path: "m.map", Key: "k2", Value: "x y"}}},
-		{name: "map entries reordered", change: setRows(plan.MapEntry{"k2", "b"}, plan.MapEntry{"k1", "a"}, plan.MapEntry{"k3", "c"}), want: replace},
-		{name: "map entry inserted in the middle", change: setRows(plan.MapEntry{"k1", "a"}, plan.MapEntry{"new", ""}, plan.MapEntry{"k2", "b"}, plan.MapEntry{"k3", "c"}), want: replace},
-		{name: "map value emptied", change: setRows(plan.MapEntry{"k1", ""}, plan.MapEntry{"k2", "b"}, plan.MapEntry{"k3", "c"}), want: replace},
-		{name: "map value with a control character", change: setRows(plan.MapEntry{"k1", "\x01"}, plan.MapEntry{"k2", "b"}, plan.MapEntry{"k3", "c"}), want: replace},
+		{name: "map entries reordered", change: setRows(row("k2", "b"), row("k1", "a"), row("k3", "c")), want: replace},
+		{name: "map entry inserted in the middle", change: setRows(row("k1", "a"), row("new", ""), row("k2", "b"), row("k3", "c")), want: replace},
+		{name: "map value emptied", change: setRows(row("k1", ""), row("k2", "b"), row("k3", "c")), want: replace},
+		{name: "map value with a control character", change: setRows(row("k1", "\x01"), row("k2", "b"), row("k3", "c")), want: replace},
 		{name: "many map entries changed", change: setRows(many...), want: replace},
 		{name: "map entries unchanged", change: func(s *planSpec) { s.maps["m.map"] = slices.Clone(s.maps["m.map"]) }},
 		{name: "certificate changed", change: setContent("c.pem", "two"), want: []Operation{{Kind: OpCertReplace, Path: "c.pem"}}},
@@ -240,8 +240,8 @@ func TestDiff_OrdersMaps(t *testing.T) {
 	before := baseSpec()
 	after := baseSpec()
 	for _, name := range []string{"exact", "hosts", "prefix", "regex-0", "settings"} {
-		before.maps[name+".map"] = []plan.MapEntry{{"old", "v"}}
-		after.maps[name+".map"] = []plan.MapEntry{{"new", "v"}}
+		before.maps[name+".map"] = []plan.MapEntry{row("old", "v")}
+		after.maps[name+".map"] = []plan.MapEntry{row("new", "v")}
 	}
 	ops, _ := Diff(before.plan(t), after.plan(t))
 	var got []string
@@ -256,3 +256,5 @@ func TestDiff_OrdersMaps(t *testing.T) {
 		t.Errorf("operations (-want +got):\n%s", diff)
 	}
 }
+
+func row(key, value string) plan.MapEntry { return plan.MapEntry{Key: key, Value: value} }
