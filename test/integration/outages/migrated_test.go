@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -32,6 +33,10 @@ type responseCheck struct {
 type migratedSites struct {
 	sites  []*site
 	checks []responseCheck
+	// refusals hold with 0.2.0 too.
+	refusals []responseCheck
+	// mutual holds only on proxies of this release. Those of 0.2.0 give its backend no servers.
+	mutual responseCheck
 	// passthrough holds only if the fleet lists the namespace for ssl-passthrough.
 	passthrough responseCheck
 	// replacePods makes the agents add the servers that need client certificates.
@@ -44,7 +49,7 @@ func migratedSitesAfterRollback(s *scenario) (repair func()) {
 	})
 	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
 	migrated := s.createMigratedSites()
-	work := s.respondsAsExpected(append(migrated.checks, migrated.passthrough))
+	work := s.respondsAsExpected(slices.Concat(migrated.checks, migrated.refusals, []responseCheck{migrated.mutual, migrated.passthrough}))
 	s.await("the migrated sites work", work)
 	good := s.currentCheckpoint()
 
@@ -91,11 +96,14 @@ func (s *scenario) createMigratedSites() (m migratedSites) {
 	expect(http.MethodGet, create("expires", snippet+"expires 1h; gzip on; proxy_http_version 1.1;"), http.StatusOK, "max-age=3600")
 	expect(http.MethodGet, create("maintenance", snippet+`return 503 "Back at 18:00";`), http.StatusServiceUnavailable, "Back at 18:00")
 	expect(http.MethodGet, create("unlogged", snippet+"access_log off;"), http.StatusOK, "")
-	expect(http.MethodGet, create("internal", snippet+"internal;"), http.StatusForbidden, "")
 
 	readOnly := create("read-only", snippet+"limit_except GET { deny all; }")
 	expect(http.MethodGet, readOnly, http.StatusOK, "")
-	expect(http.MethodDelete, readOnly, http.StatusForbidden, "")
+	m.refusals = []responseCheck{
+		{method: http.MethodDelete, url: "http://" + readOnly.host(), status: http.StatusForbidden},
+		{method: http.MethodGet, url: "http://" + create("internal", snippet+"internal;").host(), status: http.StatusForbidden},
+	}
+
 	conditional := create("conditional", snippet+"if ($request_method = DELETE) { return 405; }")
 	expect(http.MethodGet, conditional, http.StatusOK, "")
 	expect(http.MethodDelete, conditional, http.StatusMethodNotAllowed, "")
@@ -128,7 +136,7 @@ func (s *scenario) createMigratedSites() (m migratedSites) {
 	mutualTLS := s.putClientSecret("client")
 	m.replacePods = func() { s.moveToServer(mutual, mutualTLS, func(http.ResponseWriter, *http.Request) {}) }
 	m.replacePods()
-	expect(http.MethodGet, mutual, http.StatusOK, "")
+	m.mutual = responseCheck{method: http.MethodGet, url: "http://" + mutual.host(), status: http.StatusOK}
 
 	// Only the pod has a certificate for this host.
 	direct := create("direct", "ssl-passthrough=true")
@@ -152,11 +160,26 @@ func (s *scenario) putClientSecret(name string) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{*ca.Pair(verifiedName, nil)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool()}
 }
 
-// expectNotHeld requires that the condition InputsAccepted names none of the sites.
-func (s *scenario) expectNotHeld(sites []*site) {
+// expectMigrated checks the sites while the controllers and the proxies may be of different releases. None may be held.
+func (s *scenario) expectMigrated(m migratedSites, hasNewControllers, hasNewProxies bool) {
 	s.t.Helper()
+	mutual := m.mutual
+	switch {
+	case !hasNewControllers:
+		mutual.status = http.StatusForbidden
+	case !hasNewProxies:
+		mutual.status = http.StatusServiceUnavailable
+	}
+
+	checks := append([]responseCheck{mutual}, m.refusals...)
+	if hasNewControllers {
+		checks = append(checks, m.checks...)
+	}
+	m.replacePods()
+	s.await("the migrated sites respond as expected", s.respondsAsExpected(checks))
+
 	message := s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse)
-	for _, site := range sites {
+	for _, site := range m.sites {
 		if strings.Contains(message, site.name) {
 			s.t.Errorf("%s is held: %s", site.name, message)
 		}

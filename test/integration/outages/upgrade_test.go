@@ -113,19 +113,26 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 			shop, repair := s.serveUpgradeSites()
 			s.servePasswordSite("vault")
 			rollOutProtocols := s.serveProtocolSites()
+			// A downgrade closes the migrated sites again. The removal check allows that only for a minority of the backends.
 			migrated := s.createMigratedSites()
-			isUpgraded := false
+			for i := range migrated.sites {
+				s.serve(s.newSite(bystander, fmt.Sprint("ordinary-", i)))
+			}
+
+			var hasNewControllers, hasNewProxies bool
+			s.expectMigrated(migrated, hasNewControllers, hasNewProxies)
 			for _, manifests := range steps {
 				s.useWorkloads(manifests)
 				s.awaitLibraryServed(shop)
 				rollOutProtocols()
 
-				isUpgraded = manifests == current.controlPlane || isUpgraded && manifests != previous.controlPlane
-				if isUpgraded {
-					migrated.replacePods()
-					s.await("the migrated sites work", s.respondsAsExpected(migrated.checks))
+				switch manifests {
+				case current.controlPlane, previous.controlPlane:
+					hasNewControllers = manifests == current.controlPlane
+				default:
+					hasNewProxies = manifests == current.proxies
 				}
-				s.expectNotHeld(migrated.sites)
+				s.expectMigrated(migrated, hasNewControllers, hasNewProxies)
 			}
 			return repair
 		}

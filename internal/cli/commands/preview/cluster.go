@@ -121,6 +121,37 @@ type secretRead struct {
 	err   error
 }
 
+// readHeaderConfigMaps reads the ConfigMaps among the dependencies. It returns those that it has read or found not to exist.
+// It skips the rest of a namespace after a denial.
+func readHeaderConfigMaps(
+	ctx context.Context, c *source.Cluster, request *Request, dependencies []routes.Dependency, in *Input,
+) (sets.Set[model.Object], error) {
+	lookedUp := sets.New[model.Object]()
+	for _, configMap := range in.ConfigMaps {
+		lookedUp.Insert(configMapObject(configMap))
+	}
+
+	denied := sets.New[string]()
+	for _, d := range dependencies {
+		forOtherNamespace := request.Namespace != "" && d.Namespace != request.Namespace
+		if !d.HasHeaders || forOtherNamespace || lookedUp.Has(d.Object) || denied.Has(d.Namespace) {
+			continue
+		}
+
+		err := getInto(ctx, c, "configmaps", d.Object, &in.ConfigMaps)
+		if err == nil {
+			lookedUp.Insert(d.Object)
+			continue
+		}
+
+		denied.Insert(d.Namespace)
+		if err := skipForbidden(in, err, "the ConfigMaps with headers in namespace "+d.Namespace); err != nil {
+			return nil, err
+		}
+	}
+	return lookedUp, nil
+}
+
 // readSecrets reads the Secrets among the dependencies. It returns those that it has read or found not to exist.
 // It skips the rest of a namespace after a denial.
 func readSecrets(
