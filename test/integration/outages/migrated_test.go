@@ -41,6 +41,8 @@ type migratedSites struct {
 	passthrough responseCheck
 	// replacePods makes the agents add the servers that need client certificates.
 	replacePods func()
+	// apply creates the Ingresses, and the ConfigMap and the Secret that they name.
+	apply func()
 }
 
 func migratedSitesAfterRollback(s *scenario) (repair func()) {
@@ -71,7 +73,9 @@ func migratedSitesAfterRollback(s *scenario) (repair func()) {
 	})
 	s.awaitPinned()
 	return func() {
+		migrated.apply()
 		s.resume()
+		s.await("the migrated sites work after resuming", work)
 		s.restoreTemplate()
 	}
 }
@@ -120,9 +124,9 @@ func (s *scenario) createMigratedSites() (m migratedSites) {
 	expect(http.MethodGet, rewritten, http.StatusOK, "https://public.example/next")
 	expect(http.MethodGet, rewritten, http.StatusOK, "id=1; Path=/app/")
 
-	s.put(configMaps, object{
+	headers := object{
 		"apiVersion": "v1", "kind": "ConfigMap", "metadata": object{"namespace": tenant, "name": "headers"}, "data": object{"X-Team": "shop"},
-	}.String())
+	}
 	s.moveToServer(s.newSite(tenant, "team-login"), nil, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("X-Team") != "shop" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -133,7 +137,7 @@ func (s *scenario) createMigratedSites() (m migratedSites) {
 
 	mutual := create("mutual", "backend-protocol=HTTPS", "proxy-ssl-secret="+tenant+"/client", "proxy-ssl-verify=on",
 		"proxy-ssl-name="+verifiedName, "proxy-ssl-server-name=on")
-	mutualTLS := s.putClientSecret("client")
+	secret, mutualTLS := s.newClientSecret("client")
 	m.replacePods = func() { s.moveToServer(mutual, mutualTLS, func(http.ResponseWriter, *http.Request) {}) }
 	m.replacePods()
 	m.mutual = responseCheck{method: http.MethodGet, url: "http://" + mutual.host(), status: http.StatusOK}
@@ -143,21 +147,26 @@ func (s *scenario) createMigratedSites() (m migratedSites) {
 	s.moveToPod(direct, s.authority.Pair(direct.host(), nil))
 	m.passthrough = responseCheck{method: http.MethodGet, url: "https://" + direct.host(), status: http.StatusOK}
 
-	for _, site := range m.sites {
-		s.put(ingresses, site.manifest())
+	m.apply = func() {
+		s.put(configMaps, headers.String())
+		s.put(secrets, secret.String())
+		for _, site := range m.sites {
+			s.put(ingresses, site.manifest())
+		}
 	}
+	m.apply()
 	return m
 }
 
-// putClientSecret creates a Secret for proxy-ssl-secret, and returns the configuration of a pod that requires its certificate.
-func (s *scenario) putClientSecret(name string) *tls.Config {
+// newClientSecret returns a Secret for proxy-ssl-secret, and the configuration of a pod that requires its certificate.
+func (s *scenario) newClientSecret(name string) (secret object, pod *tls.Config) {
 	ca := certificates.NewAuthority(s.t, "pods")
 	certificate, key := ca.Issue("proxy", func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} })
-	s.put(secrets, object{
+	secret = object{
 		"apiVersion": "v1", "kind": "Secret", "metadata": object{"namespace": tenant, "name": name},
 		"data": object{"tls.crt": certificate, "tls.key": key, "ca.crt": ca.PEM},
-	}.String())
-	return &tls.Config{Certificates: []tls.Certificate{*ca.Pair(verifiedName, nil)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool()}
+	}
+	return secret, &tls.Config{Certificates: []tls.Certificate{*ca.Pair(verifiedName, nil)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool()}
 }
 
 // expectMigrated checks the sites while the controllers and the proxies may be of different releases. None may be held.
