@@ -55,6 +55,7 @@ nav:
 - Tasks:
   - Set up a fleet:
     - docs/tasks/install.md
+    - docs/tasks/customize.md
     - docs/tasks/migrate-from-ingress-nginx.md
     - docs/tasks/expose.md
     - docs/tasks/custom-templates.md
