@@ -83,7 +83,7 @@ func TestChart_NamesTheValueThatProtectsTenants(t *testing.T) {
 }
 
 func TestChart_AcceptsDocumentedValues(t *testing.T) {
-	for _, page := range []string{"expose.md", "monitoring.md"} {
+	for _, page := range []string{"install.md", "customize.md", "expose.md", "monitoring.md"} {
 		for _, values := range yamlBlocks(t, page) {
 			if strings.HasPrefix(values, "patches:") {
 				continue
