@@ -48,7 +48,7 @@ func TestDocumentedCommands_Run(t *testing.T) {
 	names := checkpointNames(t)
 	// Drop --wait, because the fake cluster has no aggregated API to wait for.
 	known := strings.NewReplacer("4e61de13", names[1], "c37ac098", names[0], " --wait=1m", "", " --wait", "",
-		`"$(cat head.txt)"`, log.head())
+		`"$(cat head.txt)"`, log.head(), `"$good"`, names[1])
 	exampleTime := regexp.MustCompile(`\S+T\S+Z`)
 	run := map[string]bool{}
 	for where, text := range texts {

@@ -47,13 +47,20 @@ func runDocumented(t *testing.T, dir, line string) {
 }
 
 func tryDocumented(ctx context.Context, dir, line string) error {
+	_, err := outputOfDocumented(ctx, dir, line)
+	return err
+}
+
+// outputOfDocumented runs a command from the documentation, and returns its standard output and standard error.
+func outputOfDocumented(ctx context.Context, dir, line string) (string, error) {
 	cmd := exec.CommandContext(ctx, "bash", "-c", shellPrelude+line)
 	cmd.WaitDelay = time.Second
 	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", line, err, out)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", line, err, out)
 	}
-	return nil
+	return string(out), nil
 }
 
 // copyManifests copies manifests/ to a temporary directory, which stands in for a user's checkout.

@@ -6,35 +6,9 @@ import (
 	"context"
 	"os/exec"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/holdfast-project/holdfast/test/docs"
 )
-
-// inTutorial reports whether the command belongs to a tutorial that uses the demo's applications.
-func inTutorial(c docs.Command) bool {
-	return c.Document == "getting-started.md" || c.Heading == "Check your Ingress or route"
-}
-
-// TestTutorials_DocumentedCommandsWork follows the tutorials in the running demo. It repeats a
-// command until it succeeds, because the fleet needs a moment to act on the previous one.
-func TestTutorials_DocumentedCommandsWork(t *testing.T) {
-	defer kube(t, "-n", web, "delete", "--ignore-not-found", "ingress/hello")
-	dir := t.TempDir()
-	functions := ""
-	for _, c := range docs.Find(t, inTutorial) {
-		switch {
-		case strings.Contains(c.Text, "make "):
-			// Skip make commands, because TestMain starts and stops the demo.
-		case strings.Contains(c.Text, "() {"):
-			functions += c.Text + "\n"
-		default:
-			eventually(t, c.Text, func(ctx context.Context) error { return tryDocumented(ctx, dir, functions+c.Text) })
-		}
-	}
-}
 
 // outageLimit is the timeout for hack/demo/demo-outage.sh. The script's steps have their own timeouts,
 // which give more precise messages.
