@@ -89,17 +89,25 @@ nav:
   - API: docs/reference/api.md
   - docs/reference/conditions.md
   - docs/reference/cli.md
+  - docs/reference/plugin-cases.md
+  - docs/reference/served-routes.md
   - docs/reference/flags.md
   - docs/reference/metrics.md
   - docs/reference/chart-values.md
   - docs/reference/annotations.md
   - docs/reference/gateway-api.md
   - docs/reference/hosts.md
+  - docs/reference/protected-paths.md
+  - docs/reference/authentication.md
+  - docs/reference/certificates.md
   - docs/reference/regular-expressions.md
   - docs/reference/snippets.md
   - docs/reference/http.md
+  - docs/reference/responses.md
   - docs/reference/templating.md
   - docs/reference/limits.md
+  - docs/reference/routing-limits.md
+  - docs/reference/leader-election.md
   - docs/reference/outages.md
   - docs/reference/maturity.md
   - docs/design/performance.md
