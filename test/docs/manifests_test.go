@@ -289,7 +289,7 @@ func addStandIns(t *testing.T, in *routes.Input, options *parse.Options) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			in.Secrets = append(in.Secrets, secrets.ParseConfigMap(configMap))
+			in.Secrets = append(in.Secrets, secrets.FromConfigMap(object.Namespace, object.Name, "", configMap.Data))
 		default:
 			secret, err := standin.Secret(uses, in.Now)
 			if err != nil {
