@@ -39,6 +39,8 @@ var (
 	// copiedExample matches the first line of a block that repeats a file.
 	copiedExample = regexp.MustCompile(`^# (examples/\S+\.yaml)\n`)
 	commentLine   = regexp.MustCompile(`(?m)^#.*\n`)
+	// ignoredOnPurpose matches the comment with which a block shows an annotation that has no effect.
+	ignoredOnPurpose = regexp.MustCompile(`#.*safe to ignore`)
 )
 
 // TestManual_IngressesAreServedWithoutProblems gives the Ingresses of each block to the controller's routing rules.
@@ -240,6 +242,10 @@ func servingProblems(t *testing.T, block manifestBlock) []string {
 
 	var problems []string
 	for _, p := range result.Problems {
+		if p.Reason == model.ReasonAnnotationIgnored && ignoredOnPurpose.MatchString(block.text) {
+			continue
+		}
+
 		problems = append(problems, fmt.Sprintf("%s: %s: %s; %s", p.Object, p.Reason, p.Message, p.Fix))
 	}
 	for _, ingress := range in.Ingresses {
