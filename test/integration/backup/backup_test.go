@@ -59,7 +59,7 @@ func (s shell) testBackUp(t *testing.T) {
 	t.Run("CheckFails", s.testCheckFails)
 
 	s.run(t, createRival)
-	s.await(t, documented(t, "Before you back up"), "shop.example: a-rival web\nNAMESPACE")
+	s.await(t, documented(t, "Check for contested hosts"), "shop.example: a-rival web\nNAMESPACE")
 	s.run(t, upgrade+`--set setupJob.waitSeconds=240 --set 'spec.ingress.tenants.hostOwners.shop\.example=web'`)
 	s.awaitSites(t)
 	s.backUp(t)
