@@ -28,11 +28,21 @@ func TestEmergency_DocumentedCommandsWork(t *testing.T) {
 	grantResponderRoles(t)
 	awaitResponse(t, visitor, "shop.example", "shop says hello")
 
+	t.Run("FindSite", testFindSite)
 	t.Run("Offline", testOffline)
 	t.Run("Undo", testUndo)
 	t.Run("Block", testBlock)
 	t.Run("Pinned", testEmergencyWhilePinned)
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
+}
+
+func testFindSite(t *testing.T) {
+	routes := asResponder + documentedCommands(t, docs.UnderHeading(emergencyPage, "Handle an emergency"))[0].Text
+
+	// Exit code 2 only warns that the list may be incomplete.
+	eventually(t, "the output has the site", func(ctx context.Context) error {
+		return tryDocumented(ctx, ".", fmt.Sprintf(`out=$(%s) || test $? = 2; echo "$out"; [[ $out = *web*shop*shop.example* ]]`, routes))
+	})
 }
 
 func testOffline(t *testing.T) {
