@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// libraryTemplate returns the Ingress library for the class nginx.
+// libraryTemplate returns the built-in template for the class nginx.
 func libraryTemplate(t *testing.T) string {
 	t.Helper()
 	return "---\n" + strings.Replace(read(t, "../../manifests/examples/ingress.yaml"), "class: holdfast", "class: nginx", 1)

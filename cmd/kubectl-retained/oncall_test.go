@@ -28,7 +28,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
-// onCall is a fleet with the Ingress library. Its user has only the role and the grant that the task page names.
+// onCall is a fleet with the built-in template. Its user has only the role and the grant that the task page names.
 type onCall struct {
 	*clitest.Fixture
 	t     *testing.T

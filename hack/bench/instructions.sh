@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the instructions that HAProxy needs for one request, with the Ingress library of each given commit.
+# Prints the instructions that HAProxy needs for one request, with the built-in template of each given commit.
 # It needs valgrind, h2load and openssl. Usage: [WITHOUT=regexp] [ROUTES=plain] [GATEWAY=1] hack/bench/instructions.sh COMMIT...
 # WITHOUT deletes the matching lines of the configuration, which shows what they cost.
 # GATEWAY turns gatewayAPI on, and adds the route "httproute", which is like "plain".

@@ -92,7 +92,7 @@ install() {
 	apply manifests/base/crd
 	[[ -n $context ]] || apply_gateway_crds
 	kube wait --for=condition=Established --timeout=30s crd --all >/dev/null
-	# Apply the template's inputs first, so that the first output is complete.
+	# Apply the template's inputs first, so that the first configuration is complete.
 	say "applying two web applications with their Ingresses"
 	apply manifests/overlays/demo/web
 	certificate

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// demoTemplate returns the Ingress library with the demo's patch applied. It is a JSON merge
+// demoTemplate returns the built-in template with the demo's patch applied. It is a JSON merge
 // patch, which is how kustomize patches custom resources.
 func demoTemplate(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()

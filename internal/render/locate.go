@@ -50,7 +50,7 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 			text, err := state.include(name, data...)
 			plain := locationMark.ReplaceAllString(text, "")
 			if name == rulesSnippet && plain != "" {
-				return text, err // the library prints the rules unchanged
+				return text, err // the built-in template prints the rules unchanged
 			}
 			return plain, err
 		},

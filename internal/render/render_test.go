@@ -23,7 +23,7 @@ import (
 // smallTemplate is the path of a template that uses most features once.
 const smallTemplate = "testdata/small/template.yaml"
 
-// ingressTemplate is the path of the Ingress library, whose own tests are in test/library.
+// ingressTemplate is the path of the built-in template, whose own tests are in test/library.
 const ingressTemplate = "../../manifests/examples/ingress.yaml"
 
 // templateOf returns an HAProxyTemplateConfig with the given main template and spec changes.

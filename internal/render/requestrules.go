@@ -8,9 +8,9 @@ import (
 )
 
 // checkRules implements the template function of that name. It returns the rendered text of spec.ingress.requestRules,
-// or an error if a line would disable the library's rules that follow it.
+// or an error if a line would disable the built-in template's rules that follow it.
 func checkRules(rules string) (string, error) {
-	// The library starts the text with a line break that the user did not write.
+	// The built-in template starts the text with a line break that the user did not write.
 	for at, line := range strings.Split(strings.TrimPrefix(rules, "\n"), "\n") {
 		if err := checkRule(line); err != nil {
 			return "", &Error{Reason: ReasonRenderFailed, Template: rulesSnippet, Line: at + 1, Output: true, Err: err}

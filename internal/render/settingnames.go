@@ -7,10 +7,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 )
 
-// rulesSnippet is the snippet of the Ingress library that holds spec.ingress.requestRules, with the same line numbers.
+// rulesSnippet is the snippet of the built-in template that holds spec.ingress.requestRules, with the same line numbers.
 const rulesSnippet = "requestRules"
 
-// settingsByDirective has the directives of the Ingress library whose settings only HAProxy can validate completely.
+// settingsByDirective has the directives of the built-in template whose settings only HAProxy can validate completely.
 var settingsByDirective = map[string]string{
 	"log-format":               "spec.ingress.accessLog.format",
 	"error-log-format":         "spec.ingress.accessLog.format",
@@ -19,7 +19,7 @@ var settingsByDirective = map[string]string{
 	"bind":                     "spec.ingress.listeners or spec.ingress.tls",
 }
 
-// userLocation translates a location in the Ingress library, whose templates the user has not written, to a field of the spec.
+// userLocation translates a location in the built-in template, which the user has not written, to a field of the spec.
 // It returns all other locations unchanged.
 func (r *Renderer) userLocation(at Location) Location {
 	if r.spec.Ingress == nil {

@@ -96,7 +96,7 @@ func matchesPath(flags, pattern, path string) bool {
 	panic("unbalanced lookahead in " + pattern)
 }
 
-// routeRequests looks sample requests up in the maps, as the Ingress library does. The keys have the form "HOST/PATH METHOD".
+// routeRequests looks sample requests up in the maps, as the built-in template does. The keys have the form "HOST/PATH METHOD".
 // It does not run the second scan: the only conditional directive in sampleAnnotations applies to POST, and not to GET.
 func routeRequests(r *Result) map[string]rows.Route {
 	table := func(name string) (keys []string, values map[string]string) {

@@ -21,10 +21,7 @@ const maxScopeSize = 100_000
 // whose set is missing belongs to no class, so this fleet takes it on. The leader has ignored these routes so far, and
 // checks them against the namespace's limit like new ones.
 //
-// Limitations:
-//
-//   - Objects of other classes still add to a leader's peak memory.
-//   - The change log omits the edits of a Service outside the scope, even if a custom backend names it.
+// Objects of other classes still add to a leader's peak memory.
 type Scope struct {
 	options    *parse.Options
 	namespaces sets.Set[string]

@@ -134,13 +134,7 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 // nearly full, and that a tenant has enlarged its set meanwhile. That edit must displace neither the unchanged sets nor
 // the routes that the proxies serve. So those sets are counted first, and those routes get a reservation.
 //
-// Limitations:
-//
-//   - If the stored inputs are lost, a namespace's ListenerSets are held if they exceed its limit, even if they are
-//     being served.
-//   - If a tenant's set admits a guest with a selector, the guest can get that set's edit held, by growing a route
-//     through its own set in the same batch. If the stored inputs are lost, that can take the set offline.
-//   - A set that is edited while the stored inputs are lost needs room like a new set. In a full fleet, it goes offline.
+// For the limits that users notice, see docs/reference/limits.md#when-the-last-known-good-versions-are-lost.
 func (a *admission) addSets(changes []setChange, members []changedMember, sizes map[string]servedSize) []Refusal {
 	redeployed, others := sliceutil.Partition(changes, a.wasDeployed)
 

@@ -1,4 +1,4 @@
-// Package library has the Ingress library: the template that serves Ingresses, which spec.ingress configures.
+// Package library has the built-in template, which serves Ingresses and the Gateway API. spec.ingress configures it.
 // It performs no I/O.
 package library
 
@@ -17,7 +17,7 @@ import (
 //go:embed *.tmpl features/*.tmpl files.yaml
 var files embed.FS
 
-// templates returns the library's main template, snippets, maps and files. Callers must not modify them.
+// templates returns the built-in template's haproxy.cfg, snippets, maps and files. Callers must not modify them.
 var templates = sync.OnceValue(func() (spec v1alpha1.HAProxyTemplateConfigSpec) {
 	if err := yaml.Unmarshal([]byte(readFile("files.yaml")), &spec); err != nil {
 		panic(err)
@@ -36,7 +36,7 @@ var templates = sync.OnceValue(func() (spec v1alpha1.HAProxyTemplateConfigSpec) 
 	return spec
 })
 
-// Source returns the text of all of the library's templates. It is public, so messages may quote it.
+// Source returns the whole text of the built-in template. It is public, so messages may quote it.
 func Source() string {
 	var text strings.Builder
 	for _, file := range append(snippetFiles(), "haproxy.cfg.tmpl", "files.yaml") {

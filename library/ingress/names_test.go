@@ -25,7 +25,7 @@ func TestExpand_RefusesReservedNames(t *testing.T) {
 			t.Errorf("%s: error = %v, want a reserved name", field, err)
 		}
 
-		// A copy of the library has such names.
+		// A copy of the built-in template has such names.
 		mustExpand(t, "haproxyConfig: {template: x}, "+field)
 	}
 }

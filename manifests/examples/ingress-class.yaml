@@ -1,4 +1,4 @@
-# The IngressClass that the Ingress library serves. Its name must match spec.ingress.class
+# The IngressClass that the built-in template serves. Its name must match spec.ingress.class
 # in ingress.yaml.
 apiVersion: networking.k8s.io/v1
 kind: IngressClass

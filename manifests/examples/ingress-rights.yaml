@@ -1,4 +1,4 @@
-# RBAC for the Ingress library. It lets the controller watch the library's inputs in all
+# RBAC for the built-in template. It lets the controller watch the template's inputs in all
 # namespaces, report problems as events, and write addresses to the Ingress status.
 #
 # This grants read access to all Secrets and ConfigMaps, although the controller watches only some. To narrow

@@ -1,4 +1,4 @@
-# The Ingress library with its IngressClass and RBAC. Install it with:
+# The built-in template with its IngressClass and RBAC. Install it with:
 # kubectl apply -k manifests/examples
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

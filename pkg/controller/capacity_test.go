@@ -17,8 +17,8 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
-// runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
-// routes reach. The library itself takes more than half of it.
+// runSmallFleet serves shop.example from the built-in template, with a size limit that a few dozen
+// routes reach. The built-in template itself takes more than half of it.
 func runSmallFleet(t *testing.T, test func(t *testing.T, s *Scenario)) {
 	t.Helper()
 	RunScenario(t, func(t *testing.T, s *Scenario) {
@@ -53,7 +53,7 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 	runSmallFleet(t, func(t *testing.T, s *Scenario) {
 		s.Restart()
 		s.ExpectCondition(v1alpha1.ConditionCapacityAvailable, "True AsExpected", "route units: 1, certificates: 1")
-		// Deleting this Ingress later makes room for the oldest refused one, whatever the size of the library.
+		// Deleting this Ingress later makes room for the oldest refused one, whatever the size of the built-in template.
 		s.SetIngress("other/large", Noise("other", 1499), Noise("large", 1499))
 		Pass(time.Second)
 		s.Fill()

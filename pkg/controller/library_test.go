@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
-// harmlessLine tells the next release's library from the built-in one.
+// harmlessLine tells the next release's built-in template from the current one.
 const harmlessLine = "  maxconn 11\n"
 
 // runUpgrade runs a scenario in which release v1 serves a busy pod.

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
-// upgradeCode is like upgrade, for a release that has the library digest of v1. It stands in for other Go code by
+// upgradeCode is like upgrade, for a release that has the same digest of the built-in template as v1. It stands in for other Go code by
 // setting a field that the digest does not cover.
 func upgradeCode(s *Scenario, release string) {
 	s.Leader.End()

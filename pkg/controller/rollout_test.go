@@ -182,7 +182,7 @@ func TestCanary_WaitsForPodAndBootstrapsItFirst(t *testing.T) {
 	})
 }
 
-// A GitOps prune recreates the template, which loses the proven inputs.
+// A GitOps prune recreates the template, which loses the last known good inputs.
 func TestCanary_ProtectsPodsWithoutProvenTemplate(t *testing.T) {
 	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(t *testing.T, s *Scenario) {

@@ -215,7 +215,7 @@ func TestScope_MistypedClassMeetsGate(t *testing.T) {
 	for _, class := range []string{"holdfst", "other"} {
 		t.Run(class, func(t *testing.T) {
 			runBesideOtherClass(t, func(_ *testing.T, s *Tenants) {
-				s.AddSites("wiki", "docs") // the gate compares counts
+				s.AddSites("wiki", "docs") // the removal check compares counts
 				s.Restart()
 				s.KeepUp("shop", "blog")
 				for i, d := range []Disruption{SameLeader, CrashedLeader} {
@@ -234,7 +234,7 @@ func TestScope_MistypedClassMeetsGate(t *testing.T) {
 	}
 }
 
-// A library that reads all watched objects also stores them.
+// A built-in template that reads all watched objects also stores them.
 func TestScope_UpgradeDropsStoredForeignObjects(t *testing.T) {
 	effort.SkipIfShort(t)
 	runBesideOtherClass(t, func(t *testing.T, s *Tenants) {

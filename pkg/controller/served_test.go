@@ -628,7 +628,7 @@ func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 				s.PassWithChurn(5 * time.Second)
 				s.Refusal("WouldRemoveRoutes")
 				s.ExpectNothingHeld()
-				if strings.HasSuffix(d.Name, " leader") { // the others lose the proven template
+				if strings.HasSuffix(d.Name, " leader") { // the others lose the last known good template
 					s.RollOut("shop", Promptly)
 					s.AddSites("wiki")
 					s.ExpectUp(Promptly, "wiki")

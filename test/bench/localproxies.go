@@ -45,7 +45,7 @@ func prefixPath(path string) string {
 	return fmt.Sprintf("{path: %s, pathType: Prefix, backend: {service: {name: web, port: {number: %d}}}}", path, backendPort)
 }
 
-// renderLibrary renders the Ingress library for the proxy's address and directory.
+// renderLibrary renders the built-in template for the proxy's address and directory.
 func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, error) {
 	template := &v1alpha1.HAProxyTemplateConfig{}
 	template.Namespace = "edge"
@@ -110,7 +110,7 @@ func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, 
 func startPod(ctx context.Context, p *localProxy) error {
 	output, err := renderLibrary(ctx, p)
 	if err != nil {
-		return fmt.Errorf("rendering the Ingress library: %w", err)
+		return fmt.Errorf("rendering the built-in template: %w", err)
 	}
 	for _, a := range output.Artifacts {
 		if err := p.write(a.RuntimePath, a.Content); err != nil {

@@ -36,7 +36,7 @@ func startApp(t *testing.T, handler http.HandlerFunc) string {
 
 func respondOK(http.ResponseWriter, *http.Request) {}
 
-// serveOnTCP serves objects with the Ingress library after edit has changed it.
+// serveOnTCP serves objects with the built-in template after edit has changed it.
 func serveOnTCP(t *testing.T, objects string, edit func(*v1alpha1.HAProxyTemplateConfig)) (address string) {
 	t.Helper()
 	out := renderEdited(t, edit, objects)

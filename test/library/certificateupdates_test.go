@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// tlsPod is a real agent with a real HAProxy that runs the Ingress library.
+// tlsPod is a real agent with a real HAProxy that runs the built-in template.
 type tlsPod struct {
 	*agenttest.Agent
 	t                   *testing.T

@@ -156,7 +156,7 @@ func TestIngressLibrary_PublicIngressesKeepTheirProtection(t *testing.T) {
 	for _, e := range entries {
 		t.Run(e.Name, func(t *testing.T) {
 			if !e.Closed && (e.asks("credentials") && !e.Authenticated || e.asks("rules") && e.Refuses == "") {
-				t.Fatal("the Ingress library cannot provide this protection, so the entry must be closed")
+				t.Fatal("the built-in template cannot provide this protection, so the entry must be closed")
 			}
 			if got := e.isExplained(problems); got != e.Closed {
 				t.Errorf("a problem explains a 403 response: %t, want %t", got, e.Closed)

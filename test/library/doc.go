@@ -1,3 +1,3 @@
-// Package library tests the Ingress library in library/ingress. Most tests render Ingresses, start a
+// Package library tests the built-in template in library/ingress. Most tests render Ingresses, start a
 // real HAProxy with the output, and send requests through it. They need no cluster.
 package library

@@ -61,7 +61,7 @@ func annotate(object string, annotations ...string) string {
 // forPath returns the matches of a rule for a prefix, followed by a comma.
 func forPath(prefix string) string { return "matches: [{path: {value: '" + prefix + "'}}], " }
 
-// hack/bench/instructions.sh adds these files to those of the Ingress library.
+// hack/bench/instructions.sh adds these files to those of the built-in template.
 func TestGateway_MatchesGoldenFiles(t *testing.T) {
 	template := loadStreamedLibrary(t)
 	withGatewayAPI(t)(template)

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// loadTemplate puts the Ingress library into strict mode, so that HAProxy can serve its outputs without an agent.
+// loadTemplate puts the built-in template into strict mode, so that HAProxy can serve its outputs without an agent.
 func loadTemplate(t testing.TB, path string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	template := rendertest.ReadTemplate(t, path)
@@ -23,7 +23,7 @@ func loadTemplate(t testing.TB, path string) *v1alpha1.HAProxyTemplateConfig {
 	return template
 }
 
-// loadStreamedLibrary returns the Ingress library as it is shipped.
+// loadStreamedLibrary returns the built-in template as it is shipped.
 func loadStreamedLibrary(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	template := rendertest.ReadTemplate(t, ingressTemplate)

@@ -19,7 +19,7 @@ import (
 
 // With passthrough, each HTTPS connection takes a second hop within HAProxy. This file tests that hop.
 
-var throughHop = flag.Bool("through-hop", false, "turn passthrough on in each test of the Ingress library; golden files then differ")
+var throughHop = flag.Bool("through-hop", false, "turn passthrough on in each test of the built-in template; golden files then differ")
 
 func addHopIfAsked(t testing.TB, template *v1alpha1.HAProxyTemplateConfig) {
 	if *throughHop {

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// ingressTemplate is the path of a fleet that uses the Ingress library with its defaults.
+// ingressTemplate is the path of a fleet that uses the built-in template with its defaults.
 const ingressTemplate = "../../manifests/examples/ingress.yaml"
 
 // ingressSnapshot returns the objects in testdata with newly generated certificates. In the Secret

@@ -66,7 +66,7 @@ type passthroughPod struct {
 	*authPod
 	httpsPort int
 	base      string
-	// edits are pairs of old and new text in the library.
+	// edits are pairs of old and new text in the built-in template.
 	edits []string
 	// header is sent before each ClientHello.
 	header string

@@ -24,7 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// The preview does not read the Ingress library. For random clusters, it must still report the problems of a render,
+// The preview does not read the built-in template. For random clusters, it must still report the problems of a render,
 // and refuse exactly the Ingresses whose requests do not reach their Service through HAProxy. The exceptions
 // are a reported overlap with a regular expression, and a repeated path, which ingress-nginx ignores too.
 func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {

@@ -95,7 +95,7 @@ func TestLightProfile_DeniesUnknownFlags(t *testing.T) {
 func TestLightProfile_GateSeesNoRemoval(t *testing.T) {
 	effort.SkipIfShort(t)
 	objects := servingYAML(8000, "{addresses: [192.0.2.1]}") + annotatedYAML("/app", bodyLimit) + annotatedYAML("/admin", onlyOthers)
-	objects += strings.ReplaceAll(objects, "shop", "blog") // the gate allows a single removal
+	objects += strings.ReplaceAll(objects, "shop", "blog") // the removal check allows a single removal
 	older := contents.Of(renderEdited(t, withoutLightProfile, objects).Output, nil)
 	newer := contents.Of(renderObjects(t, objects).Output, nil)
 	if excess := contents.ExcessRemovals(older, newer, nil, 0); excess != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
-// protocolPod is a real agent and HAProxy that serve the Ingress library. For each protocol of
+// protocolPod is a real agent and HAProxy that serve the built-in template. For each protocol of
 // applications, it has the hosts "plain-PROTOCOL.example" and "settings-PROTOCOL.example". The hosts of the protocol
 // "grpcs" lead to the HTTPS application.
 type protocolPod struct {
@@ -35,7 +35,7 @@ type protocolPod struct {
 	certificate         *unstructured.Unstructured
 	// app is the name of the current applications, and objects route to them.
 	app, objects string
-	// edits are pairs of old and new text in the library.
+	// edits are pairs of old and new text in the built-in template.
 	edits   []string
 	reloads int
 	// defaults are the entries for withDefaults.
@@ -63,7 +63,7 @@ func startAgent(t *testing.T) *agenttest.Agent {
 	return agenttest.Start(t, requires.HAProxy(t))
 }
 
-// runLocally moves the library's listeners to a loopback port and to sockets in runDir. A new generation forces a
+// runLocally moves the built-in template's listeners to a loopback port and to sockets in runDir. A new generation forces a
 // reload. edits are pairs of old and new text.
 func runLocally(template *v1alpha1.HAProxyTemplateConfig, runDir string, httpPort, generation int, edits ...string) {
 	rendertest.SetSettings(template, `listeners.addresses: ["127.0.0.1"]`)

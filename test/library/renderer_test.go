@@ -68,7 +68,7 @@ func TestService_StrictModeListsServers(t *testing.T) {
 	}
 }
 
-// Every part of the Ingress library's output can be traced to exactly one object.
+// Every part of the built-in template's output can be traced to exactly one object.
 func TestSuspects_TracesIngressLibraryOutput(t *testing.T) {
 	effort.SkipIfShort(t)
 	template := loadTemplate(t, ingressTemplate)

@@ -23,7 +23,7 @@ func TestIngressLibrary_RealServersRewriteAlike(t *testing.T) {
 		}
 		return text
 	}
-	// The library keeps more escapes in the path than nginx, so only the query is compared byte by byte.
+	// The built-in template keeps more escapes in the path than nginx, so only the query is compared byte by byte.
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "%q with the query %q", r.URL.Path, r.URL.RawQuery)
 	}))

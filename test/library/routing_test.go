@@ -26,7 +26,7 @@ import (
 // handoverSocket is the address at which an old worker reaches the current one.
 const handoverSocket = "unix@/var/lib/holdfast/run/handover.sock"
 
-// ingressProxy is a running HAProxy that serves the Ingress library's output on Unix sockets.
+// ingressProxy is a running HAProxy that serves the built-in template's output on Unix sockets.
 type ingressProxy struct {
 	web, tls string
 	process  *os.Process

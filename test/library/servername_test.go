@@ -54,7 +54,7 @@ func TestIngressLibrary_ServerNameFollowsHostHeader(t *testing.T) {
 	}
 	expect(unchanged, "shop.example", "shop.example.", "shop.example.:8080")
 
-	// A copy of an earlier library does not set the variable.
+	// A copy of an earlier built-in template does not set the variable.
 	expect(func(template *v1alpha1.HAProxyTemplateConfig) {
 		template.Spec.Ingress = nil
 		config := &template.Spec.HAProxyConfig

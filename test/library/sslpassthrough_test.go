@@ -240,7 +240,7 @@ func TestSSLPassthrough_ShowsInComparisons(t *testing.T) {
 		t.Errorf("routes in a diff (-want +got):\n%s", diff)
 	}
 
-	// If this were a loss, the gate would hold every namespace while one tenant's edit is held.
+	// If this were a loss, the removal check would hold every namespace while one tenant's edit is held.
 	held := renderWith(ingressTo("web", "shop/db", "db.x.org/", sslPassthrough) + heldMarker + ingressTo("web", "shop/db", "db.x.org/", sslPassthrough, fromOffice))
 	if loss := contents.Lost(contents.Of(passing.Output, nil), contents.Of(held.Output, nil)); !loss.IsEmpty() {
 		t.Errorf("closing the host loses %s, want nothing", loss)

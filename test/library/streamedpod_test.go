@@ -104,7 +104,7 @@ func listenAt(t *testing.T, address string) net.Listener {
 	return listener
 }
 
-// streamedPod is a real agent and HAProxy that serve the Ingress library as it is shipped, with streamed endpoints.
+// streamedPod is a real agent and HAProxy that serve the built-in template as it is shipped, with streamed endpoints.
 type streamedPod struct {
 	*agenttest.Agent
 	t      *testing.T

@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// startWithOmitted serves objects and Secrets with the Ingress library. Objects whose name is
+// startWithOmitted serves objects and Secrets with the built-in template. Objects whose name is
 // "omitted" are in Kind.Held. option is passed to rendertest.SetSettings.
 func startWithOmitted(t *testing.T, option, objects string, secrets ...*unstructured.Unstructured) ingressProxy {
 	t.Helper()

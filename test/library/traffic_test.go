@@ -29,7 +29,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// renderObjects renders the Ingress library with the given YAML objects and Secrets.
+// renderObjects renders the built-in template with the given YAML objects and Secrets.
 func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstructured) *render.RenderedOutput {
 	t.Helper()
 	return renderEdited(t, unchanged, objects, secrets...)

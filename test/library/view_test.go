@@ -344,7 +344,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 	}
 	confirmed := map[string]int{}
 	check := func(situation string, stored *render.RenderedOutput, live served.Live) {
-		// The pod's template differs from the library in its sockets.
+		// The pod's template differs from the built-in one in its sockets.
 		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
 			for _, r := range e.Status.Routes {
 				path := map[views.PathType]string{"Exact": r.Path, "Prefix": r.Path + "z", "StringPrefix": r.Path + "z", "DefaultBackend": "/z", "RegularExpression": "/a/c"}[r.PathType]

@@ -58,7 +58,7 @@ func isUsableFor(r revision, name string) bool {
 	return r.route == renewalValid || r.route == renewalFirstName && name == tlsNames[0]
 }
 
-// addCertificates makes a template serve the certificates of Ingresses, as the Ingress library does.
+// addCertificates makes a template serve the certificates of Ingresses, as the built-in template does.
 func (i inputs) addCertificates(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	class := ingressClass
 	if i.state == inputsWrongClass {

@@ -28,7 +28,7 @@ type Coverage struct {
 	ResumeTests, HeldOnResume int
 	// Rebuilt counts the recoveries from a delta.
 	Rebuilt int
-	// Upgrades counts the intents that replaced the library.
+	// Upgrades counts the intents that replaced the built-in template.
 	Upgrades int
 	// Revocations counts the loads with which a pod obeyed the revocation of a grant.
 	Revocations int

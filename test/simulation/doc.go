@@ -28,7 +28,7 @@
 // but cannot be loaded, some make the check time out, and some are dormant until an object in another
 // namespace is deleted. A quarter of these schedules also have an Ingress whose certificate is renewed.
 // One schedule in five sets and removes pins, and -pins selects those. Three in eleven use spec.ingress with a
-// stand-in for the Ingress library, and change the release of some or all controllers. In four of thirteen, the
+// stand-in for the built-in template, and change the release of some or all controllers. In four of thirteen, the
 // controllers have pods that report their exits, sometimes late or falsely. Three in seventeen of those without tenants
 // edit and delete a Gateway, an HTTPRoute and a ReferenceGrant, and -gateways selects those.
 //
@@ -70,9 +70,9 @@
 //     to an older revision of the template, of an object or of the endpoints.
 //  9. Every route, TLS name or last server that a pod loses is explained. The explanations are a
 //     valid edit or a deletion; the deletion of a Secret in the route's own namespace; an invalid
-//     change of an object whose proven content a new leader does not have; a new template that
-//     removes no more than the gate allows; and an override that has not been used before. The
-//     checker reads the files that the pod receives, and shares no code with the gate.
+//     change of an object whose last known good content a new leader does not have; a new template that
+//     removes no more than the removal check allows; and an override that has not been used before. The
+//     checker reads the files that the pod receives, and shares no code with the removal check.
 //  10. An output that HAProxy's configuration check rejects is never recorded as the intent or sent
 //     to a pod.
 //  11. The search for an invalid input ends. After a single fault in one namespace, the changes of
@@ -83,13 +83,13 @@
 //     the override. Rule 2 does not apply to the canary's own output. Its pod may go back to the
 //     intent, and recovery may ignore that pod.
 //
-// Rule 13 is about the rules of the Ingress library, which the simulation does not use. These rules are reported by name:
+// Rule 13 is about the rules of the built-in template, which the simulation does not use. These rules are reported by name:
 //
 //   - streams: endpoint changes reach every pod, also while rendering is blocked or only the recovery
 //     controller runs. Package streams simulates the faults of that path.
-//   - library: a new library reaches no second pod without a canary, with the exceptions of rule 12. While a harmful
+//   - library: a new built-in template reaches no second pod without a canary, with the exceptions of rule 12. While a harmful
 //     one is rejected, new pods start, and the previous release repairs the fleet.
-//   - stored inputs: the Secrets with the proven inputs and the delta exist before an intent references
+//   - stored inputs: the Secrets with the last known good inputs and the delta exist before an intent references
 //     them and for as long as it does, and a claim preserves the references. Once a leader has reported
 //     the deletion of a Secret, no new output has its certificate.
 //   - grants: a pod that has obeyed the revocation of a ReferenceGrant never reaches that Service again, except after a
@@ -115,7 +115,7 @@
 //     blocked only if an input in the cluster is faulty, and the intended inputs are lost, no longer
 //     valid, or forbidden by strict mode. It must then report that, and every bootstrap pod is
 //     recovered or an Event explains why not. A repair of the inputs ends the outage without a
-//     restart. If the gate charges deletions to the repaired template, the simulation uses the override.
+//     restart. If the removal check charges deletions to the repaired template, the simulation uses the override.
 //   - rehearsal: the leader's prediction of whether recovery would work is correct. One schedule
 //     in three tests it by breaking rendering, replacing all controllers and adding a pod. That
 //     pod must be recovered if, and only if, the prediction was True. An unreachable pod makes
@@ -137,7 +137,7 @@
 //
 // A stopping controller writes the final checkpoint (rule 6) only if a pod confirms the configuration before the
 // shutdown times out. Rule 8 does not hold for a non-critical HTTP resource that is neither stored nor reachable, or
-// for a held object whose proven revision does not fit into the store. Rule 12 does not apply if the new template
+// for a held object whose last known good revision does not fit into the store. Rule 12 does not apply if the new template
 // renders the intended output, or if no Ready pod has a configuration. Rule 13 does not hold while a check or a canary
 // hangs, or while the leader is blocked. If the recovery controller applies a rollback, the intended checkpoint is not
 // the newest one in the list (rule 6).

@@ -56,7 +56,7 @@ var (
 // reads objects itself has no scope. The divisor is independent of those of the other shares.
 func HasGateways(seed uint64) bool { return seed%17 >= 14 && !HasTenants(seed) }
 
-// addGateways makes a template render the Gateways' rows and backends, with the watches of the Ingress library.
+// addGateways makes a template render the Gateways' rows and backends, with the watches of the built-in template.
 func addGateways(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	all := []string{"*"}
 	spec.WatchedResources = map[string]v1alpha1.WatchedResource{"services": {APIVersion: "v1", Resources: "services", Namespaces: all}}

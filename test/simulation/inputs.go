@@ -165,7 +165,7 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 		delete(spec.Maps, routesMap)
 		delete(spec.Files, certificateList)
 		// This revision has no watchedResources. The controller must keep the watches that the
-		// proven template needs.
+		// last known good template needs.
 		spec.HAProxyConfig = template(`{{ if }}`)
 		spec.WatchedResources = nil
 	}

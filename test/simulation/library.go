@@ -13,13 +13,13 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// release names a release of the controllers, and its stand-in for the Ingress library.
+// release names a release of the controllers, and its stand-in for the built-in template.
 type release string
 
 const (
 	firstRelease  release = "first"
 	secondRelease release = "second"
-	// harmfulRelease has a library whose outputs fail the probe.
+	// harmfulRelease has a built-in template whose outputs fail the probe.
 	harmfulRelease release = "harmful"
 )
 
@@ -27,7 +27,7 @@ const (
 // independent of those of the other shares.
 func usesLibrary(seed uint64) bool { return seed%11 >= 8 }
 
-// The CRD allows no main template and no values beside spec.ingress, so the stand-in library reads them from these snippets.
+// The CRD allows no main template and no values beside spec.ingress, so the stand-in for the built-in template reads them from these snippets.
 const (
 	mainSnippet   = "main"
 	valuesSnippet = "values"
@@ -75,7 +75,7 @@ func libraryFaults() []fault {
 			s.release = release(name)
 			return nil
 		}},
-		// The following decisions hit the test of the library.
+		// The following decisions hit the test of the built-in template.
 		{name: "roll out release", weight: 30, subjects: releases, inject: func(s *schedule, name string) error {
 			s.rollOut(release(name))
 			return nil
@@ -108,7 +108,7 @@ func (s *schedule) testUpgrade() bool {
 }
 
 // runUpgrade gives a healthy fleet another release, and replaces its controllers again after the given number of deliveries.
-// A harmful library must be rejected while new pods still start, and the previous release must repair the fleet.
+// A harmful built-in template must be rejected while new pods still start, and the previous release must repair the fleet.
 func (s *schedule) runUpgrade(next release, deliveries int) bool {
 	if !s.repair() || s.strict {
 		return len(s.currentViolations()) == 0
@@ -134,7 +134,7 @@ func (s *schedule) runUpgrade(next release, deliveries int) bool {
 	return s.rest()
 }
 
-// libraryChecker checks that a new library becomes the intent only after a canary. By invariant 2, it reaches no
+// libraryChecker checks that a new built-in template becomes the intent only after a canary. By invariant 2, it reaches no
 // second pod before that.
 type libraryChecker struct {
 	noopChecker
@@ -144,7 +144,7 @@ type libraryChecker struct {
 	intended release
 	// proven has rendered the last output that a pod has loaded outside a canary.
 	proven release
-	// passed has the processes whose canary a pod has committed since the intended library last changed.
+	// passed has the processes whose canary a pod has committed since the intended built-in template last changed.
 	passed []string
 }
 

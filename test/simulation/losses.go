@@ -12,7 +12,7 @@ import (
 
 // lossChecker compares each output that a pod loads with the pod's previous one. No input may go back to an older
 // revision (invariant 8), and every route, TLS name and last server that is lost needs an explanation (invariant 9). The
-// checker reasons from the history of the simulated inputs, and shares no code with the gate. It stops once the store is
+// checker reasons from the history of the simulated inputs, and shares no code with the removal check. It stops once the store is
 // restored from a backup, because that reverts the inputs.
 type lossChecker struct {
 	noopChecker
@@ -115,7 +115,7 @@ func (t transition) unexplainedLoss() string {
 			return "the route " + key
 		}
 	}
-	// The gate compares counts, so new routes offset those that a template ignores.
+	// The removal check compares counts, so new routes offset those that a template ignores.
 	if min(ignored, len(t.before.routes)-len(t.next.routes)) > t.removalsAllowed() {
 		return "too many routes"
 	}
@@ -192,7 +192,7 @@ func (t transition) isUnlimited(i inputs) bool {
 }
 
 // mayLoseServers reports whether the EndpointSlice may be left out. The template must fail on it, and either the
-// operator agrees, or a new leader has only the hash of the proven revision.
+// operator agrees, or a new leader has only the hash of the last known good revision.
 func (t transition) mayLoseServers() bool {
 	if !slices.ContainsFunc(t.templates(), func(i inputs) bool { return i.state == inputsLargeTypo }) {
 		return false

@@ -15,7 +15,7 @@ const maxDelayByOthers = 30 * time.Second
 const maxDelayByTimeouts = 3*checkTimeout + maxDelayByOthers
 
 // testWrongClass changes the template so that it selects no tenant. The checkers require that it is
-// refused outside strict mode, also by a leader that does not know the proven template.
+// refused outside strict mode, also by a leader that does not know the last known good template.
 func (s *schedule) testWrongClass() bool {
 	s.must(errors.Join(s.setRoute("n0/t0", routeV1), s.setRoute("n1/t0", routeV1)))
 	if !s.repair() {
@@ -33,7 +33,7 @@ func (s *schedule) testWrongClass() bool {
 }
 
 // loseLeases deletes both Leases while no controller runs. The next leader does not know the
-// proven inputs.
+// last known good inputs.
 func (s *schedule) loseLeases() {
 	s.note("both Leases are lost")
 	s.restartControllers(func() { s.must(errors.Join(s.deleteLease(electionName), s.deleteLease(retainedName))) })

@@ -34,7 +34,7 @@ const (
 // readElection is the target of a request that reads the leader-election Lease.
 const readElection = "get leases " + electionName
 
-// componentInputs is the component that stores the proven inputs and the signing key.
+// componentInputs is the component that stores the last known good inputs and the signing key.
 const componentInputs = "inputstore"
 
 // componentSender is the sender of endpoints. Its requests are delivered at once, so that the schedule's decisions go

@@ -87,7 +87,7 @@ func (s *schedule) runOverride() bool {
 	})
 }
 
-// testOverriddenTemplate overrides the refusal of a template by the gate or by the canary.
+// testOverriddenTemplate overrides the refusal of a template by the removal check or by the canary.
 func (s *schedule) testOverriddenTemplate() bool {
 	s.must(errors.Join(s.setRoute("n0/t0", routeV1), s.setRoute("n1/t0", routeV1)))
 	if !s.repair() || s.strict {

@@ -78,7 +78,7 @@ func (s *schedule) acceptsTemplate(objects map[string]revision) bool {
 	return s.isValid(s.inputs, objects) && s.rendersEndpoints(s.inputs) && !s.newestIsRejected()
 }
 
-// removesTooMuch reports whether the gate must refuse the newest template in place of that of the output. The fleet is
+// removesTooMuch reports whether the removal check must refuse the newest template in place of that of the output. The fleet is
 // so small that the percentage allows no more than the single removal that is always allowed.
 func (s *schedule) removesTooMuch(o *output) bool {
 	removed := 0
@@ -91,7 +91,7 @@ func (s *schedule) removesTooMuch(o *output) bool {
 }
 
 // mayBeBlocked reports whether the leader may have no usable output. That takes a faulty input in the cluster, and
-// proven inputs that cannot be used in its place.
+// last known good inputs that cannot be used in its place.
 func (s *schedule) mayBeBlocked() bool {
 	if s.acceptsTemplate(s.objects.existing()) && (s.strict || !s.inputs.ignores(routeV2)) {
 		return false
@@ -117,16 +117,16 @@ func (s *schedule) baseMayFail() bool {
 	return !s.isValid(o.template, o.tenants)
 }
 
-// mustUpgrade reports whether the inputs of an output of another release must pass with the current library. Unlike a base,
+// mustUpgrade reports whether the inputs of an output of another release must pass with the current built-in template. Unlike a base,
 // they are a new template, which may leave out no object and needs a canary.
 func (s *schedule) mustUpgrade(o *output) bool {
 	if cmp.Or(s.servedOutput(), o).gatewayRoute.attached && s.hasRouteLeft() {
-		return false // The gate counts deletions against a new release, and this is the Gateways' only route.
+		return false // The removal check counts deletions against a new release, and this is the Gateways' only route.
 	}
 	return s.isValid(o.template, s.objects.existing()) && s.rendersEndpoints(o.template) && !s.isRejected(o.template)
 }
 
-// servedOutput returns the output with which a new leader's gate compares: that of the intent's checkpoint, or else that
+// servedOutput returns the output with which a new leader's removal check compares: that of the intent's checkpoint, or else that
 // of the newest one. It returns nil if there is none.
 func (s *schedule) servedOutput() *output {
 	checksum := s.leases.intent().Checksum
@@ -155,7 +155,7 @@ func (w *world) reportsBlocked() bool {
 }
 
 // actAsOperator does what the documents ask of people after faults that were not theirs. They edit a harmless input that
-// a pod has rejected, and confirm the deletions that the gate charges to a template if it has no base to compare with.
+// a pod has rejected, and confirm the deletions that the removal check charges to a template if it has no base to compare with.
 func (s *schedule) actAsOperator() {
 	// An operator accepts the loss of routes only if the template selects all tenants. It may have other faults.
 	selectsAll := !s.inputs.ignores(routeV2)

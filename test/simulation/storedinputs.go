@@ -24,10 +24,10 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// inputSecretKey is the key of the compressed content in a Secret with proven inputs.
+// inputSecretKey is the key of the compressed content in a Secret with last known good inputs.
 const inputSecretKey = "content.gz"
 
-// inputSecret is a Secret with proven inputs.
+// inputSecret is a Secret with last known good inputs.
 type inputSecret struct {
 	// reference is the SHA-256 of the content. It is empty if the content is damaged.
 	reference string
@@ -51,7 +51,7 @@ type storedInputsChecker struct {
 	provenBy string
 }
 
-// isFileSecret reports whether a Secret stores a file of an output, as opposed to proven
+// isFileSecret reports whether a Secret stores a file of an output, as opposed to last known good
 // inputs or the signing key.
 func isFileSecret(raw []byte) bool {
 	return decode[corev1.Secret](raw).Labels[v1alpha1.LabelType] != ""
@@ -162,12 +162,12 @@ func (c *storedInputsChecker) missing() []string {
 	return slices.DeleteFunc(wanted, func(reference string) bool { return found[reference] })
 }
 
-// isStored reports whether a new leader could restore all proven inputs. That requires a signed intent.
+// isStored reports whether a new leader could restore all last known good inputs. That requires a signed intent.
 func (c *storedInputsChecker) isStored() bool {
 	return c.intent.HMAC != "" && c.intent.Inputs.Template != "" && c.intent.Inputs.Index != "" && len(c.missing()) == 0
 }
 
-// isLost reports whether the current leader may lack the proven inputs.
+// isLost reports whether the current leader may lack the last known good inputs.
 func (c *storedInputsChecker) isLost() bool {
 	return c.incomplete && c.provenBy != c.intent.Claim || c.intent.Claim == ""
 }

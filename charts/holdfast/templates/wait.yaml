@@ -31,7 +31,7 @@ rules:
   resources: [haproxytemplateconfigs]
   resourceNames: [edge]
   verbs: [get]
-# The other rules let the Job check that the verdict is not that of the previous release.
+# The other rules let the Job check that the template's conditions are not those of the previous release.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [edge-report]

@@ -38,7 +38,7 @@ const (
 
 var summaries = map[string]string{
 	reasonNotReported:     "new checkpoint",
-	reasonContentAdded:    "content of the current output was recorded",
+	reasonContentAdded:    "content of the current configuration was recorded",
 	reasonTemplateDeleted: "the template was deleted",
 }
 
@@ -54,7 +54,7 @@ var (
 	gapOverloaded        = gapCause{reasonNotRecorded, record.GapOverloaded}
 	gapTooMuchDrift      = gapCause{reasonNotRecorded, record.GapTooMuchDrift}
 
-	gapAccessNotCompared = gapCause{record.ReasonAccessNotCompared, "access could not be compared with the previous output"}
+	gapAccessNotCompared = gapCause{record.ReasonAccessNotCompared, "access could not be compared with the previous configuration"}
 	gapWeakeningsDropped = gapCause{record.ReasonWeakeningsDropped, "some losses of protection have no record"}
 )
 

@@ -96,7 +96,7 @@ func (d *deployments) setContent(now time.Time, request *contentRequest, content
 	dep := d.assignCheckpoint(now, request, content.Checksum)
 	dep.shape = content.Shape
 	if content.Files == nil {
-		dep.change.NoContent = "the output exceeds the size limit for content"
+		dep.change.NoContent = "the configuration exceeds the size limit for content"
 		return
 	}
 

@@ -89,9 +89,9 @@ func (dep *deployment) entry() store.Entry {
 	case dep.checkpointRead:
 		c.Outcome = views.OutcomeRetained
 	case dep.replacedAt.IsZero():
-		c.NoContent = "no checkpoint of the output could be read in time"
+		c.NoContent = "no checkpoint of the configuration could be read in time"
 	default:
-		c.NoContent = "the output was replaced before a checkpoint of it could be read"
+		c.NoContent = "the configuration was replaced before a checkpoint of it could be read"
 		if c.Outcome == views.OutcomePending {
 			c.Outcome = views.OutcomeReplaced
 		}

@@ -147,7 +147,7 @@ func chargeHealth(limit *rateLimit, at time.Time) string {
 }
 
 // fallbackOf returns the Fallback condition, or the zero value if it is not known. It is True during a recovery from
-// a checkpoint, and while the fleet runs the proven template because the newest one is held.
+// a checkpoint, and while the fleet runs the last known good template because the newest one is held.
 func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
 	// Only a held template counts. Otherwise a tenant could flood the log with held objects, and get other records pruned.
 	switch source := s.StartFrom; {

@@ -229,7 +229,7 @@ func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (c
 		if isNew {
 			g.addFinding(finding{pod: pod.UID, foundUnix: foundUnix, recordedAt: now})
 			i = len(g.recordedDrift) - 1
-			summary := fmt.Sprintf("pod %s differed from its output (%s)", pod.Name, cmp.Or(drift.Reason, "unknown"))
+			summary := fmt.Sprintf("pod %s differed from its configuration (%s)", pod.Name, cmp.Or(drift.Reason, "unknown"))
 			changes = append(changes, newRecord(views.ChangeTampered, drift.Found, summary))
 		}
 		if !drift.Repaired.IsZero() && !g.recordedDrift[i].repaired {

@@ -76,7 +76,7 @@ type Feed struct {
 	// inbox has the newest *inventory.Observation of each fleet until it is applied.
 	inbox  sync.Map
 	wakeup wakeup.Signal
-	// unlisted has the name of each fleet that uses the Ingress library, but whose namespace is not a key of allowed.
+	// unlisted has the name of each fleet that uses the built-in template, but whose namespace is not a key of allowed.
 	unlisted sync.Map
 
 	mu     sync.Mutex
@@ -138,7 +138,7 @@ func hasOutcomes(v *views.RetainedCheckpoint) bool {
 	return len(inventory.PartsOf(v, plan.OutcomesPath)) > 0
 }
 
-// Unlisted returns the namespaces of the fleets that use the Ingress library, but may report on no namespace.
+// Unlisted returns the namespaces of the fleets that use the built-in template, but may report on no namespace.
 func (f *Feed) Unlisted() (namespaces []string) {
 	for k := range f.unlisted.Range {
 		namespaces = append(namespaces, k.(types.NamespacedName).Namespace)

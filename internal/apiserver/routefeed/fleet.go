@@ -42,7 +42,7 @@ type fleet struct {
 	observed *inventory.Observation
 	// stale is true while the watches of the fleet's namespace fail.
 	stale bool
-	// loaded is the last checkpoint that was read successfully. content is nil if its template does not use the Ingress library.
+	// loaded is the last checkpoint that was read successfully. content is nil if its fleet does not use the built-in template.
 	loaded  *views.RetainedCheckpoint
 	content *served.Checkpoint
 	// files has the maps of that checkpoint by checksum, at most served.Limits.Bytes. Only

@@ -18,7 +18,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// applications imitates the Ingress library's output for applications that each have a host, a
+// applications imitates the built-in template's output for applications that each have a host, a
 // certificate and two endpoints.
 type applications struct {
 	rng            *rand.Rand

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// CRTListPath and tlsMapPath are the files in which the Ingress library lists its certificates and the hosts that ask for TLS.
+// CRTListPath and tlsMapPath are the files in which the built-in template lists its certificates and the hosts that ask for TLS.
 const CRTListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
 
 // certificateSetting names the setting that has the Secret of a route's certificate.
@@ -209,7 +209,7 @@ func readCertificate(line syntax.CRTListLine, withoutSecrets bool) (rows.Value, 
 	return rows.Value{Shown: SecretOf(line.Certificate), Exact: exact}, files
 }
 
-// SecretOf returns "Secret shop/tls" for the library's file ssl/shop_tls.pem.
+// SecretOf returns "Secret shop/tls" for the built-in template's file ssl/shop_tls.pem.
 func SecretOf(file string) string {
 	file = strings.TrimPrefix(file, plan.ClientCertificatePrefix)
 	stem := secretDigest.ReplaceAllString(strings.TrimSuffix(path.Base(file), path.Ext(file)), "")

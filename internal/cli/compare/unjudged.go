@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// SkipUnjudgedRules lists what can change access, but is invisible to package access, which reads only the Ingress library's
+// SkipUnjudgedRules lists what can change access, but is invisible to package access, which reads only the built-in template's
 // maps. For example, spec.ingress.requestRules can deny the addresses of another map.
 func (c *Comparison) SkipUnjudgedRules() {
 	if !c.to.maps.AreOfLibrary() {
@@ -35,7 +35,7 @@ func (c *Comparison) SkipUnjudgedRules() {
 	}
 }
 
-// splitRules divides the lines of the configuration that belong to no route. It omits the library's HTTPS bind line, which
+// splitRules divides the lines of the configuration that belong to no route. It omits the built-in template's HTTPS bind line, which
 // comes and goes with the tenants' certificates, and leads to the same rules.
 func (x *index) splitRules() (rules, backends string) {
 	var outside, inside strings.Builder

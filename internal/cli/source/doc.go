@@ -11,8 +11,6 @@
 //
 // Limitations:
 //   - The whole input is held in memory.
-//   - Agents are not contacted. Recovery can still reject a verified checkpoint if the pods run a
-//     different output.
 //   - Condition timestamps come from managedFields, which kubectl omits by default. Without them,
 //     creation timestamps are used.
 //

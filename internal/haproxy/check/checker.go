@@ -152,7 +152,7 @@ func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority
 		return Validation{}, err
 	}
 
-	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.PlanID(), "outcome", verdict.Outcome,
+	klog.FromContext(ctx).V(2).Info("Checked configuration", "plan", output.PlanID(), "outcome", verdict.Outcome,
 		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "skippedRoutes", verdict.SkippedRoutes,
 		"took", time.Since(started), "haproxy", verdict.Version)
 	return verdict, nil

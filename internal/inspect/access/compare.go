@@ -76,11 +76,11 @@ type Difference struct {
 	// See Memory.
 	Removed []Removed
 	// Changed has the objects whose access may be weaker or stronger. It is nil if that is unknown, because the newer output
-	// is not from the Ingress library.
+	// is not from the built-in template.
 	Changed sets.Set[model.Object]
 	// Skipped are the namespaces whose comparison exceeded maxSteps, or that serve a host again whose protections are forgotten.
 	Skipped []string
-	// Incomplete means that nothing was compared, although one of the outputs is from the Ingress library, or that a Memory was lost.
+	// Incomplete means that nothing was compared, although one of the outputs is from the built-in template, or that a Memory was lost.
 	Incomplete bool
 }
 

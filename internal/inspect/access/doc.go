@@ -1,5 +1,5 @@
 // Package access computes who can reach each host and path of an output, and what another output weakens. It reads only
-// map rows, and assumes the rules of the shipped Ingress library. The package is pure.
+// map rows, and assumes the rules of the shipped built-in template. The package is pure.
 //
 // The change log, diff -f and rollback use the same comparison. It compares by host and scheme, so it also covers a
 // host that moves from an Ingress to an HTTPRoute. A backend with the weight 0 already counts as exposing its Service.
@@ -17,17 +17,5 @@
 // The comparison has a work limit for each namespace, and another for all namespaces together. If five namespaces
 // exceed their own limits in one output, the leader may skip other namespaces too.
 //
-// # Limitations
-//
-//   - The first output after the template or its retained-state Lease was recreated has no Weakened record.
-//   - A new Ingress can replace the fleet's default client CA with its own, and a default authentication that cannot be
-//     enforced at that time, without a record.
-//   - Routes with a fixed response, such as a snippet's "return 200", are compared only path by path. An edit that
-//     moves such a route to another host and removes its protection can go unrecorded.
-//   - A path counts as a route to its Service even if a "return 200" snippet responds to all its requests. Holdfast
-//     records the exposure of the Service when the path is added, and not when the snippet is removed.
-//   - Adding a public path for a single ACME challenge causes no record, even if the path leads to a protected Service
-//     that responds on every path. The ACCESS column does reflect that path.
-//   - Any custom template makes access Unknown, even an unchanged result of "kubectl retained expand". With
-//     spec.ingress, requestRules are trusted, and set the field snippets of the ServedRoute.
+// docs/reference/limits.md#access-and-its-records lists the weakenings that get no record.
 package access

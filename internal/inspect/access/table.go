@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// Table routes requests as the Ingress library does. It is not safe for concurrent use.
+// Table routes requests as the built-in template does. It is not safe for concurrent use.
 type Table struct {
 	sites  map[string]*rows.Site
 	checks rows.CheckReader

@@ -18,7 +18,7 @@ type Excess struct {
 	Subject, Message string
 }
 
-// ExcessRemovals is the gate's rule for a new template. It returns nil if the proposal may replace the served table.
+// ExcessRemovals is the removal check's rule for a new template. It returns nil if the proposal may replace the served table.
 // It compares counts, so that a template may rename its backends and map keys. unusable are the TLS names whose Secret
 // has no valid certificate. percent is spec.rollout.maxRemovedPercent.
 //

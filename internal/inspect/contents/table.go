@@ -283,12 +283,12 @@ func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	return t.counts.BackendsWithServers + len(withoutEndpoints), withoutEndpoints
 }
 
-// NamesObjects reports whether the routes have the layout of the Ingress library, so that RoutesByObject is complete.
+// NamesObjects reports whether the routes have the layout of the built-in template, so that RoutesByObject is complete.
 func (t *Table) NamesObjects() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
 
 // RoutesByObject returns how many routes each Ingress or route of the Gateway API serves. A traffic split counts as a route,
 // and a closed route does not.
-// The Ingress library writes the object's name into each map row, but other templates may not; see NamesObjects.
+// The built-in template writes the object's name into each map row, but other templates may not; see NamesObjects.
 // Each call computes a new map.
 func (t *Table) RoutesByObject() map[model.Object]int {
 	all := map[model.Object]int{}

@@ -15,6 +15,5 @@
 //     steps aside, and HAProxy logs to its descriptors.
 //   - If a destination blocks until a ring is full, the relay skips that ring's unread lines and says so. HAProxy does not
 //     count them.
-//   - If the whole container is killed, the lines since the last poll are lost.
 //   - HAProxy keeps only the files of its two newest workers. The relay must claim a file before two more reloads.
 package logrelay

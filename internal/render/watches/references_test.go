@@ -26,7 +26,7 @@ import (
 
 const authSecretKey = "nginx.ingress.kubernetes.io/auth-secret" //nolint:gosec // the key of an annotation
 
-// referencesFixture watches Ingresses and referenced Secrets as the Ingress library does.
+// referencesFixture watches Ingresses and referenced Secrets as the built-in template does.
 type referencesFixture struct {
 	*inputsFixture
 	t *testing.T

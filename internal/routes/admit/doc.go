@@ -36,16 +36,5 @@
 // attach through it claim hosts for its namespace. Owners are decided without those listeners. Only then does
 // tenantlisteners.go serve the ones whose namespace owns the hostname, so nothing more is stored.
 //
-// Limitations:
-//
-//   - While its Gateway is missing, any namespace's route without hostnames keeps Ingresses from the hosts that are
-//     stored as "gateway:".
-//   - A tenant's listener does not isolate a host from the routes that name it on the Gateway's listeners. Those of the
-//     host's owner and of the Gateway's namespace keep working.
-//   - If a host has its own entry in tenants.hostOwners, a rule must name that host. Its owner's wildcard does not
-//     serve it.
-//   - If neither a route nor its listener has a hostname, the route replaces the fleet's default backend for both HTTP
-//     and HTTPS. If two namespaces have such routes, their paths are ordered as on a shared host.
-//   - A new leader reads the owners from the checkpoint before it deploys a change. While that read fails, changes
-//     wait.
+// For the limits that users notice, see docs/reference/limits.md#the-gateway-api.
 package admit

@@ -44,7 +44,7 @@ type Usage struct {
 // Fullness returns how full the fleet is by its nearest limit, where 1 is full. The result
 // includes the template, and a reserve for the hosts and closed paths of pending revisions.
 func (u *Usage) Fullness(capacity Capacity) float64 {
-	// The Ingress library alone takes up to 46 KiB. The rest is a margin, because it can compress less well beside routes.
+	// The built-in template alone takes up to 46 KiB. The rest is a margin, because it can compress less well beside routes.
 	const templateBytes = 47 << 10
 	pendingBytes := capacity.StoredBytes / 20 // 5% of the limit
 	reserve := parse.Size{StoredBytes: templateBytes + pendingBytes, PlanBytes: 512 << 10, SecretBytes: 64 * parse.FileBytes, Files: 64}

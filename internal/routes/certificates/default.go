@@ -41,7 +41,7 @@ func (d *chooser) keepDefault() {
 			d.best[host] = d.defaultCert
 		}
 		if d.Served.hasDefaultOfOtherSecret(host, d.defaultCert.secret) {
-			d.unusable.Insert(host) // the operator has named another Secret, so the gate must not count this name as lost
+			d.unusable.Insert(host) // the operator has named another Secret, so the removal check must not count this name as lost
 		}
 	}
 }

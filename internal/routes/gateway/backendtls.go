@@ -26,19 +26,11 @@ import (
 // The kind has a second watch, which reads only the targets, in any version. Its objects close their routes, and are
 // inputs only while the cluster does not serve v1.
 //
-// Limitations:
+// If the stored inputs are lost, a policy counts as new. The served Ingresses and routes are counted first, and then the
+// policies, smallest first. A policy is charged for one backend of each target, although the routes to a Service can
+// need several.
 //
-//   - If the stored inputs are lost, a policy counts as new. The served Ingresses and routes are counted first, and then the
-//     policies, smallest first. If the fleet is then too full for new routes, the policy is held, and its backends
-//     respond with 500. A tenant can bring a half-full fleet to that point by enlarging its served routes meanwhile.
-//   - A policy is charged for one backend of each target, although the routes to a Service can need several.
-//   - A changed CA takes effect for new requests. It ends no response that is in progress.
-//   - "wellKnownCACertificates: System" needs CAs in the images of both HAProxy and the controller. It needs a reload
-//     if a template keeps HAProxy's HTTP client from loading them.
-//   - If a new leader has no permission to read a ConfigMap, the policy's status says that it does not exist, and its
-//     backends respond with 500.
-//   - A rollback trusts the checkpoint's CAs again, even one that was removed since, and warns of that. The preview of
-//     resume does not show a changed CA.
+// For the limits that users notice, see docs/reference/limits.md#the-gateway-api.
 type BackendTLS struct {
 	graph *Graph
 	// policies is sorted oldest first.

@@ -181,14 +181,14 @@ func (v valueMatch) addTo(c *model.Conditions) (err error) {
 
 var escapedSpace = regexp.MustCompile(`%([01].|20|7F)`)
 
-// decodeQuery returns the form in which the Ingress library compares the name or the value of a query parameter. It is
+// decodeQuery returns the form in which the built-in template compares the name or the value of a query parameter. It is
 // decoded, except that "&" is escaped. Applications read "+" as a space, so "+" stands for spaces and control characters.
 func decodeQuery(text string) string {
 	return strings.ReplaceAll(urlpath.Decode(escapedSpace.ReplaceAllString(urlpath.Escape(text), "+")), "&", "%26")
 }
 
 var (
-	// forwardingHeader matches the names that the Ingress library removes from the requests of untrusted peers.
+	// forwardingHeader matches the names that the built-in template removes from the requests of untrusted peers.
 	forwardingHeader = regexp.MustCompile(`^(proxy|(x-)?forwarded(-.*)?|x-original(-(ur[il]|method|host|proto|scheme|port|prefix|ip|for|forwarded.*))?|` +
 		`x-((url-)?scheme|host|rewrite-url)|front-end-https|cf-pseudo-ipv4|x-envoy-.*|(x-)?ssl-client-.*|` +
 		`(.*-)?(client|real|remote|user|proxyuser|socket|connecting|originating)-?(ip(v6)?|addr))$`)

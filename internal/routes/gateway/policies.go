@@ -43,7 +43,7 @@ var PolicyKinds = map[string]schema.GroupVersionResource{
 	kindGCPBackendPolicy:           {Group: "networking.gke.io", Version: "v1", Resource: "gcpbackendpolicies"},
 }
 
-// PolicyWatchPrefix starts the names under which the Ingress library watches PolicyKinds.
+// PolicyWatchPrefix starts the names under which the built-in template watches PolicyKinds.
 const PolicyWatchPrefix = "holdfast.policy-"
 
 // IsPolicyWatch reports whether a name in watchedResources is that of a policy, whose CRD may be absent.

@@ -50,7 +50,7 @@ type ClientPolicy struct {
 	PassCertificate    bool   `json:",omitempty"`
 }
 
-// MaxRateLimit keeps the arithmetic of the library's rules within 64 bits.
+// MaxRateLimit keeps the arithmetic of the built-in template's rules within 64 bits.
 const MaxRateLimit = 1_000_000_000
 
 // DefaultBurstMultiplier equals the default of limit-burst-multiplier in ingress-nginx.

@@ -101,7 +101,7 @@ func RoleOf(name string) Role {
 // UsesBackendTLS reports whether a BackendTLSPolicy applies to the backends of a kind of route.
 func UsesBackendTLS(name string) bool { return name == KindHTTPRoute || name == KindGRPCRoute }
 
-// ConfigMapWatchName is the key in watchedResources under which the Ingress library watches the ConfigMaps that
+// ConfigMapWatchName is the key in watchedResources under which the built-in template watches the ConfigMaps that
 // policies and annotations name. Stored inputs have this key, so it must not change.
 const ConfigMapWatchName = "holdfast.ca-configmaps"
 
@@ -110,5 +110,5 @@ func (k Kind) GroupVersionResource() schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: GatewayGroup, Version: k.Version, Resource: k.Resource}
 }
 
-// WatchName returns the key in watchedResources under which the Ingress library watches one of InputKinds.
+// WatchName returns the key in watchedResources under which the built-in template watches one of InputKinds.
 func (k Kind) WatchName() string { return "holdfast." + k.Resource }

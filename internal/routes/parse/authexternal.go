@@ -115,7 +115,7 @@ func parseIdentityHeaders(a *authentication, value string) error {
 }
 
 // maySetAuthHeader reports whether an annotation may set a header. It excludes transport headers and CDN-Loop,
-// with which the Ingress library breaks request loops.
+// with which the built-in template breaks request loops.
 func maySetAuthHeader(name string) bool {
 	dashed := strings.ReplaceAll(name, "_", "-")
 	return authName.MatchString(name) && !policy.IsTransportHeader(dashed) && !strings.EqualFold(dashed, "CDN-Loop")

@@ -10,17 +10,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// The auth-tls-* annotations differ from those of ingress-nginx in these cases:
-//   - An invalid value makes the host respond with 403, instead of selecting the default. So do
-//     auth-tls-verify-client: "on" without a Secret, and a rule without a host.
-//   - With auth-tls-verify-client: "off", no ssl-client-verify header is sent.
-//   - auth-tls-error-page must be an absolute URL without variables.
-//   - auth-tls-match-cn uses Go's syntax. It may have one * or + per alternative, which must follow a single
-//     character or class.
-//   - A client cannot present the root CA's own certificate. A self-signed client certificate needs CA:FALSE.
+// docs/reference/limits.md#client-certificates lists how the auth-tls-* annotations differ from those of ingress-nginx.
 //
-// A new CA or revocation list does not end WebSockets and HTTP/1.1 requests that are in progress. The plugin names an
-// expiring list by its file, such as ca/shop_client-ca_ID.crl for the Secret shop/client-ca.
+// The plugin names an expiring list by its file, such as ca/shop_client-ca_ID.crl for the Secret shop/client-ca.
 
 // ClientAuth is a request for client certificates. It applies to whole hosts.
 type ClientAuth struct {

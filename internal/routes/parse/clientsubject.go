@@ -24,7 +24,7 @@ import (
 const (
 	// subjectIDBytes is the length of the policy's ID, which precedes a subject when it is matched.
 	subjectIDBytes = 16
-	// maxSubjectBytes is the length of the longest subject that the Ingress library matches.
+	// maxSubjectBytes is the length of the longest subject that the built-in template matches.
 	maxSubjectBytes = 512
 	// maxSubjectPatternBytes bounds an expression, and maxSubjectChoices the ways in which PCRE can try it at
 	// one position. A tenant can issue a certificate with the worst subject for its own expression.

@@ -17,13 +17,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Some rare cases of defaults:
-//   - An invalid default rejects the template, so the previous settings stay in use.
-//   - Locking proxy-read-timeout also limits proxy-send-timeout, and vice versa.
-//   - A host in a default auth-url is looked up in DNS, unless it names a Service.
-//   - An exempt route keeps the protections of its own Ingress, and its ServedRoute marks it as exempt.
-
 // Defaults apply to all Ingresses and routes of a fleet. See docs/tasks/custom-templates.md#set-defaults-for-all-ingresses.
+//
+// An invalid default rejects the template, so the previous settings stay in use. An exempt route keeps the protections
+// of its own Ingress, and its ServedRoute marks it as exempt.
 type Defaults struct {
 	v1alpha1.IngressDefaults
 

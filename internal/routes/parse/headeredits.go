@@ -15,7 +15,7 @@ import (
 const (
 	maxEditedHeaders     = 32
 	maxEditedHeaderBytes = 5000
-	// maxVariableBytes is the size at which the Ingress library cuts a variable, so that its length takes one byte.
+	// maxVariableBytes is the size at which the built-in template cuts a variable, so that its length takes one byte.
 	maxVariableBytes = 239
 )
 
@@ -77,7 +77,7 @@ func (l headerList) lastOfEachName() (out headerList) {
 	return out
 }
 
-// perRequestVariables maps nginx variables to their names in the Ingress library.
+// perRequestVariables maps nginx variables to their names in the built-in template.
 var perRequestVariables = map[string]string{
 	"req_id": "id", "request_id": "id", "remote_addr": "client", "host": "host", "http_host": "authority", "best_http_host": "authority",
 	"scheme": "scheme", "pass_access_scheme": "scheme", "request_method": "method", "http_origin": "origin",

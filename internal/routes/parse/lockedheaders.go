@@ -8,7 +8,7 @@ import (
 )
 
 // A locked default that sets a header binds the edits of that header too. This file handles the headers that are known
-// from the defaults' names. The Ingress library handles the rest: see model.Defaults and model.DefaultHeaders.
+// from the defaults' names. The built-in template handles the rest: see model.Defaults and model.DefaultHeaders.
 
 // corsHeaders has the response header that each CORS annotation sets.
 var corsHeaders = map[string]string{

@@ -34,10 +34,10 @@ type Options struct {
 	ExternalNetworks *ExternalNetworks
 	ErrorPages       ErrorPages
 	Defaults         Defaults
-	// IsLibrary is true only for the unmodified Ingress library. Another template may lack the profile "light" or the
+	// IsLibrary is true only for the unmodified built-in template. Another template may lack the profile "light" or the
 	// variable with the server name, or have rules of its own that this profile would skip.
 	IsLibrary bool
-	// LacksProtectedPaths is true if the template has no map of protected paths, like a copy of the library of release 0.2.0.
+	// LacksProtectedPaths is true if the template has no map of protected paths, like a copy of the built-in template of release 0.2.0.
 	LacksProtectedPaths bool
 	// LacksRequestTests is true if the template cannot evaluate a model.RequestTest, like such a copy.
 	LacksRequestTests bool

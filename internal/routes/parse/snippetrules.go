@@ -174,7 +174,7 @@ func (b *block) add(d directive) error {
 
 var (
 	redirectCodes = []int{301, 302, 303, 307, 308}
-	// refusalCodes are the statuses of the profile "closed" in the Ingress library.
+	// refusalCodes are the statuses of the profile "closed" in the built-in template.
 	refusalCodes = []int{401, 403, 404, 405, 410, 503}
 )
 

@@ -90,7 +90,7 @@ func (e *headerEdits) addHeaderDirective(name string, args []string, in blockKin
 	return errUnsupported
 }
 
-// defaultRequestHeaders has, in lower case, the proxy_set_header values that only repeat the Ingress library's behavior.
+// defaultRequestHeaders has, in lower case, the proxy_set_header values that only repeat the built-in template's behavior.
 var defaultRequestHeaders = map[string][]string{
 	"host":              {"$host", "$http_host", "$best_http_host"},
 	"connection":        {"upgrade", "$connection_upgrade", "keep-alive", ""},

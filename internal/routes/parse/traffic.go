@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// MaxTimeout equals hard-stop-after in the Ingress library.
+// MaxTimeout equals hard-stop-after in the built-in template.
 const MaxTimeout = 24 * time.Hour
 
 // parseTimeout accepts seconds, such as "90", or a duration, such as "5m". It caps the result at MaxTimeout.

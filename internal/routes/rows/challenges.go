@@ -9,7 +9,7 @@ import (
 )
 
 // A host that has only ACME challenges has no row of its own in the hosts map, so its wildcard or the default backend
-// keeps its requests. Each challenge has the row instead, and the Ingress library looks for that one first:
+// keeps its requests. Each challenge has the row instead, and the built-in template looks for that one first:
 //
 //	hosts.map   a.x.org/.well-known/acme-challenge/TOKEN   no_route
 //	exact.map   a.x.org/.well-known/acme-challenge/TOKEN   ROUTE

@@ -21,7 +21,7 @@ import (
 //	Route.PathID        one route: "redirect" in a table, "new-prefix" and "new-path"
 //	the host            all routes of a site: "client-cert"
 
-// Checks are the access checks that the Ingress library runs for a route.
+// Checks are the access checks that the built-in template runs for a route.
 type Checks struct {
 	// Closed means that the route refuses all requests. That is also the case if one of its settings is missing.
 	Closed bool
@@ -211,7 +211,7 @@ func (r *CheckReader) NewPath(route Route) string {
 
 func (r Route) hasFlag(flag string) bool { return strings.Contains(r.flags, ","+flag+",") }
 
-// redirectsBeforeAuth reports whether the route redirects before the result of authentication is applied. The library's
+// redirectsBeforeAuth reports whether the route redirects before the result of authentication is applied. The built-in template's
 // snippet "redirects" runs before "authentication", with two exceptions:
 //
 //   - "auth-first" applies the result earlier, in the snippet "defaultChecks".

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxShares is the number of backends of one match that the Ingress library reads.
+	// maxShares is the number of backends of one match that the built-in template reads.
 	maxShares = 16
 	// maxNameBytes bounds the hostnames and the path in the name of a table's route, which each match repeats.
 	maxNameBytes = 256
@@ -230,7 +230,7 @@ func (c Conditions) valueOf(wanted string) (value string, found bool) {
 	return "", false
 }
 
-// NamedChoices yields each route that a row of a map declares, with a name for it. Diffs and the gate match the routes of two
+// NamedChoices yields each route that a row of a map declares, with a name for it. Diffs and the removal check match the routes of two
 // outputs by these names, so a name stays the same if another route, a weight or the value of a condition is edited.
 // Routes that the row only repeats from another row are skipped.
 //

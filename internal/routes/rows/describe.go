@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// Description has the rows of the Ingress library's maps, under the names that users know.
+// Description has the rows of the built-in template's maps, under the names that users know.
 type Description struct {
 	Routes []*DescribedRoute
 	// Fleet has the defaults, the trusted proxies, and every row that no route refers to.
@@ -128,7 +128,7 @@ type describer struct {
 	refused refusedPaths
 }
 
-// Describe assigns each row of the library's maps to the routes that it affects, or else to the fleet.
+// Describe assigns each row of the built-in template's maps to the routes that it affects, or else to the fleet.
 func (m Maps) Describe() Description {
 	d := describer{
 		Description: Description{Fleet: Values{}, Scans: map[string][]string{}},

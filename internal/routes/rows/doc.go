@@ -1,4 +1,4 @@
-// Package rows is the only writer and reader of the Ingress library's map rows, and names the backends that they refer
+// Package rows is the only writer and reader of the built-in template's map rows, and names the backends that they refer
 // to. The agent imports it, so it imports no Kubernetes API.
 //
 // # Rows of Ingresses

@@ -44,13 +44,13 @@ var pathMaps = func() []string {
 // Maps are the maps of a plan, by path.
 type Maps map[string]plan.Map
 
-// IsLibraryMap reports whether path is one of the Ingress library's maps that are read through Maps.
+// IsLibraryMap reports whether path is one of the built-in template's maps that are read through Maps.
 func IsLibraryMap(path string) bool {
 	hasPaths := slices.Contains(routeMaps, path) || slices.Contains(TableScanMaps, path)
 	return hasPaths || slices.Contains([]string{SettingsMap, SourcesMap, subjectsMap, ProtectedPathsMap, ProtectedMatchesMap}, path)
 }
 
-// AreOfLibrary reports whether the maps have the layout of the Ingress library.
+// AreOfLibrary reports whether the maps have the layout of the built-in template.
 func (m Maps) AreOfLibrary() bool {
 	return !slices.ContainsFunc([]string{
 		hostsMap, exactMap, prefixMap, SettingsMap, SourcesMap,

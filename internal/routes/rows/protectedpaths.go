@@ -36,7 +36,7 @@ const (
 
 const (
 	listIDBytes = 16
-	// MaxListedBytes is less than the 512 bytes of a path that the Ingress library looks up. A longer path needs a match.
+	// MaxListedBytes is less than the 512 bytes of a path that the built-in template looks up. A longer path needs a match.
 	MaxListedBytes = 500
 	exactMark      = "."
 	matchMark      = "match"

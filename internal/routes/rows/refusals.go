@@ -123,7 +123,7 @@ func (r *CheckReader) Refusals(host, path, value string) (refusals []Choice) {
 	return refusals
 }
 
-// longestRow looks a decoded path up as the Ingress library does.
+// longestRow looks a decoded path up as the built-in template does.
 func (r *CheckReader) longestRow(list, path string) listRow {
 	path = urlpath.Lower(strings.TrimRight(path[:min(len(path), MaxListedBytes+2)], "/"))
 	key := fmt.Sprintf("%s%X%s", list, path+"/", exactMark)

@@ -18,7 +18,7 @@ import (
 // They come last in the map, so that no other request is compared with them. Readers skip them, because they declare nothing:
 // to a reader, the directive is an expression that may match. If none of them matches, the directive applies.
 const (
-	// RequestTestsSnippet is the snippet of the Ingress library that runs the second scan.
+	// RequestTestsSnippet is the snippet of the built-in template that runs the second scan.
 	RequestTestsSnippet = "holdfast.requestTests"
 
 	conditionalFlag = "conditional"

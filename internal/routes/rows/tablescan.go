@@ -29,7 +29,7 @@ const (
 	maxQueryBytes = 8192
 )
 
-// TableScanMaps are the maps that can have the expressions of tables. The library divides the tables among the numbered
+// TableScanMaps are the maps that can have the expressions of tables. The built-in template divides the tables among the numbered
 // ones, which keeps each scan short. Earlier checkpoints and custom templates have all tables in the first.
 var TableScanMaps = func() []string {
 	paths := []string{"maps/holdfast.gateway-expressions.map"}

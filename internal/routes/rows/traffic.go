@@ -15,14 +15,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// These equal the timeouts of the Ingress library. A route with a longer timeout gets flags that also raise the
+// These equal the timeouts of the built-in template. A route with a longer timeout gets flags that also raise the
 // client and tunnel timeouts.
 const (
 	defaultTimeout       = model.DefaultReadTimeout
 	defaultTunnelTimeout = time.Hour
 )
 
-// addTraffic encodes the traffic settings of a route as the flags and settings that the Ingress library reads.
+// addTraffic encodes the traffic settings of a route as the flags and settings that the built-in template reads.
 func (s *settings) addTraffic(t *model.Traffic) {
 	// The frontend implements these three flags, so they need no profile.
 	if t.HTTPSOnly {

@@ -54,7 +54,7 @@ func Truncate(path string) string {
 var pathParameters = regexp.MustCompile(`;[^/]*`)
 
 // Normalize decodes %2F, removes path parameters and resolves dot segments and repeated
-// slashes. It must match the request rules of the Ingress library.
+// slashes. It must match the request rules of the built-in template.
 func Normalize(path string) string {
 	if strings.ContainsAny(path, "%;") {
 		path = pathParameters.ReplaceAllString(strings.ReplaceAll(path, "%2F", "/"), "")
@@ -103,7 +103,7 @@ func isUnreserved(c byte) bool {
 
 func isHex(c byte) bool { return strings.IndexByte("0123456789abcdefABCDEF", c) >= 0 }
 
-// Decode decodes a canonical path as the Ingress library does, which leaves NUL and newline encoded.
+// Decode decodes a canonical path as the built-in template does, which leaves NUL and newline encoded.
 func Decode(path string) string {
 	decoded, err := url.PathUnescape(strings.ReplaceAll(strings.ReplaceAll(path, "%00", "%2500"), "%0A", "%250A"))
 	if err != nil {

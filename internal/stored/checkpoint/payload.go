@@ -77,7 +77,7 @@ func artifactSums(artifacts []Artifact) []ArtifactSum {
 // backends, backend lines or artifacts are inconsistent.
 func CheckPublishable(o *Output) error {
 	if o.Plan == nil {
-		return errors.New("the output has no plan")
+		return errors.New("the configuration has no plan")
 	}
 
 	rawPlan, err := o.EncodedPlan()
@@ -88,7 +88,7 @@ func CheckPublishable(o *Output) error {
 		return fmt.Errorf("plan ID is %q, but the plan hashes to %q", o.Plan.ID, id)
 	}
 	if len(o.Backends) != len(o.Plan.Backends) {
-		return fmt.Errorf("the output has text for %d backends, but its plan has %d", len(o.Backends), len(o.Plan.Backends))
+		return fmt.Errorf("the configuration has text for %d backends, but its plan has %d", len(o.Backends), len(o.Plan.Backends))
 	}
 
 	for name, declared := range o.Plan.Backends {

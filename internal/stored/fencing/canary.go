@@ -103,9 +103,9 @@ type CanaryRecord struct {
 	Observed bool    `json:"observed,omitempty"`
 	Lockout  Lockout `json:"lockout,omitzero"`
 
-	// Release is the controller's version if the canary tests its Ingress library, with the spec that was already in use.
+	// Release is the controller's version if the canary tests its built-in template, with the spec that was already in use.
 	Release string `json:"release,omitempty"`
-	// Spec is the hash of the user's spec if the rejection is known not to be the fault of a new Ingress library.
+	// Spec is the hash of the user's spec if the rejection is known not to be the fault of a new built-in template.
 	Spec string `json:"spec,omitempty"`
 }
 

@@ -24,7 +24,7 @@ type Change struct {
 	Routes   ChangeCounts `json:"routes,omitzero"`
 	Backends ChangeCounts `json:"backends,omitzero"`
 	TLSNames ChangeCounts `json:"tlsNames,omitzero"`
-	// Hosts lists the hosts whose routes, certificates, listeners or Services changed, if the template is the Ingress library.
+	// Hosts lists the hosts whose routes, certificates, listeners or Services changed, if the fleet uses the built-in template.
 	Hosts        []string `json:"hosts,omitempty"`
 	HasMoreHosts bool     `json:"hasMoreHosts,omitempty"`
 	// BackendNames replaces Hosts for other templates. It lists the backends of the changed, added and removed routes, in
@@ -47,7 +47,7 @@ type ChangeCounts struct {
 // KindPinned is the kind of the ChangeCause that names the checkpoint of a rollback. The template is its other cause.
 const KindPinned = "RetainedCheckpoint"
 
-// KindRelease is the kind of the cause of a change that a new Ingress library has made. Its name is the controller's version.
+// KindRelease is the kind of the cause of a change that a new built-in template has made. Its name is the controller's version.
 const KindRelease = "Release"
 
 // ChangeCause identifies the revision of an input.

@@ -52,7 +52,7 @@ type IntentUpdate struct {
 	RemovedProtections string
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome
-	// Inputs references the proven inputs that the output was rendered from.
+	// Inputs references the last known good inputs that the output was rendered from.
 	Inputs InputRefs
 	// CheckpointInputs replaces the list of the intent. It must be authentic.
 	CheckpointInputs OutputInputsList

@@ -22,7 +22,7 @@ type InputRefs struct {
 	Override string `json:"override,omitempty"`
 	// Release is the version and commit of the controller that rendered the output. It is empty after a rollback.
 	Release string `json:"release,omitempty"`
-	// Proven references the inputs to revert to if the pods reject the output. It is removed after a receipt.
+	// Proven references the last known good inputs, to revert to if the pods reject the output. It is removed after a receipt.
 	// After a rollback, it has only an Index; see KeptIndex.
 	Proven *InputRefs `json:"proven,omitempty"`
 	// PlanID identifies the output. It is set only in Proven.
@@ -32,7 +32,7 @@ type InputRefs struct {
 // AfterRollback returns the references of a rollback that replaces the intent with r. They have no base, so a leader that
 // resumes cannot return to the replaced output. It continues from Intent.PinnedInputs.
 func (r InputRefs) AfterRollback() InputRefs {
-	// Without Override, the same annotation would again let the gate accept the loss that the rollback undoes.
+	// Without Override, the same annotation would again let the removal check accept the loss that the rollback undoes.
 	next := InputRefs{Override: r.Override, FormerTemplates: r.TemplatesBefore("")}
 
 	index := r.Index
@@ -40,7 +40,7 @@ func (r InputRefs) AfterRollback() InputRefs {
 		index = r.Proven.Index
 	}
 	if index != "" {
-		// The signed fields are frozen, so the index is kept as proven inputs. Without a template, they never become the base.
+		// The signed fields are frozen, so the index is kept as last known good inputs. Without a template, they never become the base.
 		next.Proven = &InputRefs{Index: index}
 	}
 	return next

@@ -117,7 +117,7 @@ type HeldChange struct {
 	Input  string    `json:"input"`
 	Reason string    `json:"reason"`
 	Since  time.Time `json:"since"`
-	// EarlierRevision is true if the proven revision is used, and false if the input is omitted.
+	// EarlierRevision is true if the last known good revision is used, and false if the input is omitted.
 	EarlierRevision bool `json:"earlierRevision,omitempty"`
 }
 

@@ -14,7 +14,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// These are files of the Ingress library.
+// These are files of the built-in template.
 const (
 	crtListPath = "files/certificates.txt"
 	tlsMapPath  = "maps/tls.map"

@@ -47,7 +47,7 @@ type placement struct {
 // Add evaluates the next output, whose files may be hostile. It keeps no reference to them. The maps of a custom
 // template prove no protection, so all its access is Unknown.
 //
-// isListed is false if the maps do not have the layout of the Ingress library, so that routes may be missing.
+// isListed is false if the maps do not have the layout of the built-in template, so that routes may be missing.
 func (p *Past) Add(files map[string][]byte, isCustom bool) (isListed bool, err error) {
 	next, differs, err := p.last.next(files)
 	if err != nil {

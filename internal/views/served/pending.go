@@ -11,7 +11,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// kindOfInput returns the kind of route that the Ingress library watches under a name, or "".
+// kindOfInput returns the kind of route that the built-in template watches under a name, or "".
 func kindOfInput(resource string) string {
 	if resource == "ingresses" {
 		return model.KindIngress

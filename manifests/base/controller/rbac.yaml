@@ -36,7 +36,7 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
-# Optional. The recovery rehearsal uses these to check whether more proxy pods could be created.
+# Optional. The dry run of recovery uses these to check whether more proxy pods could be created.
 - apiGroups: [apps]
   resources: [replicasets, daemonsets]
   verbs: [get, list]

@@ -150,7 +150,7 @@ func IsEndpointChange(c render.ObjectChange) bool {
 // logUnredacted logs an error that can quote a Secret. The built-in view role can read logs, so it
 // uses the verbosity at which client-go logs Secrets too. --vmodule=builder=8 enables only this.
 func logUnredacted(ctx context.Context, message string) {
-	klog.FromContext(ctx).V(8).Info("Rejected an output", "unredacted", message)
+	klog.FromContext(ctx).V(8).Info("Rejected a configuration", "unredacted", message)
 }
 
 // FailureOf converts an error of loading or rendering objects.

@@ -36,7 +36,7 @@ var fullFleet = flag.Bool("full-fleet", false, "make FuzzCapacity fill a checkpo
 
 type fields = map[string]any
 
-// filler fills a fleet that uses the Ingress library, and has no limits for namespaces.
+// filler fills a fleet that uses the built-in template, and has no limits for namespaces.
 type filler struct {
 	testing.TB
 	template  *v1alpha1.HAProxyTemplateConfig
@@ -355,7 +355,7 @@ func FuzzCapacity(f *testing.F) {
 				t.Fatalf("1,000 routes like those of namespace %s count as %d bytes, which is more than half of a fleet", namespace, thousand)
 			}
 		}
-		// A small fleet does not reach the other limits, so compare the counts. The library itself needs the constants.
+		// A small fleet does not reach the other limits, so compare the counts. The built-in template itself needs the constants.
 		o := output.Prepared.Output
 		if !*fullFleet && (len(o.PlanJSON) > counted.PlanBytes+8<<10 || len(o.Plan.Files) > counted.Files+32) {
 			t.Errorf("the plan has %d bytes and %d files, but the count is %+v", len(o.PlanJSON), len(o.Plan.Files), counted.Size)

@@ -313,7 +313,7 @@ func TestCapacity_ReserveHoldsTheLibrary(t *testing.T) {
 	output := f.builder.Render(t.Context(), f.renderer, f.attempt).Output
 	stored := must(f.builder.StoredSize(output.Prepared.Output, 0))
 	t.Logf("the library takes %d bytes", stored)
-	// If the limit is the library's size, the reserve must exceed it by the 5% for pending revisions.
+	// If the limit is the built-in template's size, the reserve must exceed it by the 5% for pending revisions.
 	if got := output.Routes.Usage.Fullness(admit.Capacity{StoredBytes: stored}); got < 1.05 {
 		t.Errorf("the reserve is %.2f times the library", got)
 	}

@@ -117,7 +117,7 @@ func checkMainBytes(t *testing.T, empty, full *BuiltOutput) {
 	t.Helper()
 	counted := full.Routes.Usage
 	allowed := counted.MainBytes + min(counted.Files, pack.Buckets)*parse.PackReferenceBytes
-	const noiseBytes = 1 << 10 // the library compresses differently beside backends
+	const noiseBytes = 1 << 10 // the built-in template compresses differently beside backends
 	if grown := mainBytes(full.Prepared.Output) - mainBytes(empty.Prepared.Output); grown > allowed+noiseBytes {
 		t.Errorf("the HAProxyCfg has grown by %d bytes, but %d were counted", grown, allowed)
 	}

@@ -27,7 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// libraryFleet runs a queue.Machine with the real builder and the Ingress library. HAProxy accepts every output.
+// libraryFleet runs a queue.Machine with the real builder and the built-in template. HAProxy accepts every output.
 type libraryFleet struct {
 	testing.TB
 	template *v1alpha1.HAProxyTemplateConfig

@@ -52,7 +52,7 @@ type Failure struct {
 	// Refused has a failure for each of Attempt.Changes that renders, but needs capacity that its namespace does not have
 	// left, or would take a working path offline.
 	Refused map[render.ObjectKey]*Failure
-	// Expendable is set in an element of Refused if the object may be left out without the gate. See routes.Refusal.
+	// Expendable is set in an element of Refused if the object may be left out without the removal check. See routes.Refusal.
 	Expendable bool
 	// Override is the value of the override annotation that lifts this failure, if there is one.
 	Override string

@@ -560,9 +560,9 @@ func (f *Fleet) logReport(ctx context.Context, r ApplyReport) {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", r.Pod.Name, "plan", r.Output.PlanID())
 	switch {
 	case r.Receipt:
-		logger.V(2).Info("Pod runs the output", "mode", r.Entry.Mode)
+		logger.V(2).Info("Pod runs the configuration", "mode", r.Entry.Mode)
 	case r.Scheduled:
-		logger.V(2).Info("Pod scheduled a reload for the output")
+		logger.V(2).Info("Pod scheduled a reload for the configuration")
 	case r.Rejected:
 		logger.Error(errors.New(r.Entry.LastError), "Pod rejected the configuration")
 	default:

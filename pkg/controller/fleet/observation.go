@@ -37,7 +37,7 @@ func (f *Fleet) PreferBusyPod(ctx context.Context, best Pod, earlier fencing.Loc
 	return best, !earlier.IsZero()
 }
 
-// ChooseUpgradePod is PreferBusyPod for a new Ingress library. An upgrade also replaces the proxies, and the new ones are
+// ChooseUpgradePod is PreferBusyPod for a new built-in template. An upgrade also replaces the proxies, and the new ones are
 // not busy yet. It therefore takes a pod with any images, and returns an error until one is busy or has been Ready for minReady.
 func (f *Fleet) ChooseUpgradePod(ctx context.Context, earlier fencing.Lockout, minReady time.Duration) (_ Pod, observes bool, _ error) {
 	ranked, _ := f.rankCanaryPods()

@@ -65,7 +65,7 @@ func Prepare(output *checkpoint.Output, before *Prepared, redact func(string) st
 
 	digests, err := output.Digests()
 	if err != nil {
-		return nil, fmt.Errorf("hashing the output: %w", err)
+		return nil, fmt.Errorf("hashing the configuration: %w", err)
 	}
 
 	o := &Prepared{

@@ -36,7 +36,7 @@ func newPart(what string, content []byte) part {
 
 // parts is the encoded form of a State. It is immutable.
 type parts struct {
-	// encodings has the objects of the intended output, followed by the proven ones and those for its checkpoint, if needed.
+	// encodings has the objects of the intended output, followed by the last known good ones and those for its checkpoint, if needed.
 	encodings []*encoding
 	all       []part
 	// refs is what the intent records if all parts are stored.

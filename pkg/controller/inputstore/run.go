@@ -107,7 +107,7 @@ func (s *Store) update(change func()) {
 	}
 }
 
-// syncInputs makes one pass over the Secrets with the proven inputs.
+// syncInputs makes one pass over the Secrets with the last known good inputs.
 func (s *Store) syncInputs(ctx context.Context) error {
 	s.mu.Lock()
 	wakeup.Drain(s.wake) // this pass covers it

@@ -11,7 +11,7 @@ import (
 type Template struct {
 	// Spec has the fields of the user's spec that affect the output (see RenderSpec). spec.ingress is not expanded.
 	Spec *v1alpha1.HAProxyTemplateConfigSpec
-	// Hash identifies the revision. With spec.ingress, it also changes with the Ingress library and the release.
+	// Hash identifies the revision. With spec.ingress, it also changes with the built-in template and the release.
 	Hash string
 	// content is the stored JSON. If another release wrote it, it may have fields that Spec lacks.
 	content []byte
@@ -26,7 +26,7 @@ type templateJSON struct {
 }
 
 // NewTemplate returns the revision of a spec from RenderSpec. libraryDigest is the library.Digest of the expanded
-// spec.ingress, or empty if nothing was expanded. The same library can route differently in another release, whose Go
+// spec.ingress, or empty if nothing was expanded. The same built-in template can route differently in another release, whose Go
 // code writes the map rows, so the release counts too.
 func NewTemplate(spec *v1alpha1.HAProxyTemplateConfigSpec, libraryDigest, release string) *Template {
 	if libraryDigest == "" {

@@ -293,7 +293,7 @@ func (s serviceChanges) addTo(c *fencing.Change, table *contents.Table) *fencing
 	return c
 }
 
-// causesOf returns why one revision of the template has replaced another: an edit, a new Ingress library, or both.
+// causesOf returns why one revision of the template has replaced another: an edit, a new built-in template, or both.
 func (r *compiledTemplates) causesOf(last lastRecorded, after string) (causes []fencing.ChangeCause) {
 	before := last.template
 	isUpgrade := before == r.upgrade.from

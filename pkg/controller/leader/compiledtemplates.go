@@ -33,7 +33,7 @@ type compiledTemplates struct {
 	libraryStatus v1alpha1.LibraryStatus
 	// base is the revision in the queue's base, or nil if that is not known. It differs from newest while an edit of the
 	// template waits or is held, so the inputs of both are watched. If the queue's base, baseHash, is outdated, base
-	// is its spec with this release's library.
+	// is its spec with this release's built-in template.
 	base     *compiledTemplate
 	baseHash string
 	byHash   map[string]*compiledTemplate
@@ -43,7 +43,7 @@ type compiledTemplates struct {
 	releaseChange fencing.ReleaseChange
 }
 
-// upgrade has the hashes of an outdated revision, and of the same spec with this release's library.
+// upgrade has the hashes of an outdated revision, and of the same spec with this release's built-in template.
 type upgrade struct{ from, to string }
 
 // refresh compiles the newest template if it has changed. It returns false if the term's template is gone or pinned.
@@ -128,8 +128,8 @@ func (r *compiledTemplates) setBase(ctx context.Context, hash string) {
 	}
 }
 
-// isBaseOutdated reports whether another Ingress library has rendered the base. A custom template that spec.ingress is
-// about to replace counts too, because it is usually a copy of an earlier library.
+// isBaseOutdated reports whether another built-in template has rendered the base. A custom template that spec.ingress is
+// about to replace counts too, because it is usually a copy of an earlier built-in template.
 func (r *compiledTemplates) isBaseOutdated() bool {
 	if r.base == nil {
 		return false
@@ -138,7 +138,7 @@ func (r *compiledTemplates) isBaseOutdated() bool {
 	return adoptsLibrary || r.baseHash == r.upgrade.from
 }
 
-// hasOtherLibrary reports whether the newest template uses the Ingress library, and another release rendered last before
+// hasOtherLibrary reports whether the newest spec uses the built-in template, and another release rendered last before
 // the term. Unlike isBaseOutdated, it also works without a base.
 func (r *compiledTemplates) hasOtherLibrary() bool {
 	return r.releaseChange != fencing.SameRelease && r.newest.spec.Ingress != nil

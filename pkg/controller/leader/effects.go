@@ -25,7 +25,7 @@ import (
 // This file has the parts of the loop that talk to the API server and to the pods. queue.Machine asks for that work with
 // an effect, such as queue.Record, and the method of the same name returns the answer.
 
-// compare returns the routing tables that the gate compares, all with the same current endpoints.
+// compare returns the routing tables that the removal check compares, all with the same current endpoints.
 func (l *loop) compare(ctx context.Context, e queue.Compare) queue.Compared {
 	var reference *contents.Table
 	if e.Reference != nil {
@@ -219,7 +219,7 @@ func (l *loop) deploy(life lifetimes, e queue.Record) error {
 }
 
 // recoverWhileSearching starts new pods from the checkpoint while a leader that has not deployed yet searches for
-// the inputs that cause a failure, or tests its Ingress library.
+// the inputs that cause a failure, or tests its built-in template.
 func (l *loop) recoverWhileSearching() {
 	if l.intent.current != nil {
 		return

@@ -99,7 +99,7 @@ type compiledTemplate struct {
 	hash, specHash string
 	// expandedFrom is the hash of the user's spec, if this release has expanded it. digest is that of the expansion.
 	expandedFrom, digest string
-	// outdated means that the revision has another release's Ingress library. It is neither expanded nor compiled.
+	// outdated means that the revision has another release's built-in template. It is neither expanded nor compiled.
 	outdated bool
 	// renderer and filter are nil if err is set.
 	renderer *render.Renderer

@@ -12,10 +12,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
-// CheckpointGrace is how long a new library waits for a pod to start from the checkpoint, if no pod serves traffic.
+// CheckpointGrace is how long a new built-in template waits for a pod to start from the checkpoint, if no pod serves traffic.
 const CheckpointGrace = time.Minute
 
-// Library is the Ingress library of a release.
+// Library is the built-in template of a release.
 type Library struct {
 	// Release is a result of fencing.ReleaseOf.
 	Release string
@@ -59,7 +59,7 @@ func (l *loop) isReturn(e queue.StartCanary) bool {
 
 // skipsCanary reports whether an optional canary has no traffic to protect.
 //
-// An upgrade may replace all pods at once, so a new library first lets them start from the checkpoint. It does not wait
+// An upgrade may replace all pods at once, so a new built-in template first lets them start from the checkpoint. It does not wait
 // forever, because the fleet may be scaled to zero, or the new HAProxy may reject that checkpoint.
 func (l *loop) skipsCanary(ctx context.Context, e queue.StartCanary) bool {
 	servesNothing := e.Optional && l.fleet.ServesNothing(ctx)

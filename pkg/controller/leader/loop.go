@@ -79,7 +79,7 @@ type loop struct {
 	state   status.State
 	// observedUntil is the expected end of the last canary that observes traffic.
 	observedUntil time.Time
-	// unservedSince is when the canary of a new library began to find no pod that serves traffic, or zero.
+	// unservedSince is when the canary of a new built-in template began to find no pod that serves traffic, or zero.
 	unservedSince time.Time
 }
 

@@ -23,21 +23,10 @@
 // A rollback can bring back a deleted Secret's certificate. Later outputs are compared with the pinned one. Resuming
 // never returns to an undone revision that the cluster no longer has.
 //
-// # Limitations
+// If reading the checkpoint hangs, a new leader waits for 30 seconds before it renders, and again once a minute until
+// it has deployed.
 //
-//   - If reading the checkpoint hangs, a new leader waits for 30 seconds before it renders, and again once a minute
-//     until it has deployed.
-//   - After its prompt, rollback looks for new risks only if the fleet has changed. It does not warn of a Service that
-//     was deleted in the meantime.
-//   - The leader cannot apply a pause if the last change gets no checkpoint, for example because of a crash. New pods
-//     then start only if that change has a delta.
-//   - When you resume after a rollback, each host stays with the namespace that owns it in the pinned checkpoint. For
-//     other hosts, the leader uses the owners in the checkpoint that the rollback replaced. If that checkpoint is gone,
-//     the namespace with the oldest Ingress or route gets the host. If a TLS Secret is unusable, the leader can fall
-//     back only to a certificate from the pinned checkpoint.
-//   - If a pod missed the rollback, and the leader is blocked after you resume, that pod keeps the output from before
-//     the rollback. Pin the checkpoint again, or delete the pod.
-//   - If a rollback replaces an output that has no checkpoint, the change log cannot say which access was weakened.
+// For the limits that users notice, see docs/reference/limits.md#during-and-after-a-rollback.
 package pin
 
 import (

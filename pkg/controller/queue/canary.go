@@ -27,19 +27,9 @@ const maxUndecidedCanaries = 3
 
 // runCanary starts the canary of a proposal, or merges it if it needs none.
 //
-// Limitations:
-//
-//   - If the proven template is lost, for example because the template was recreated, and the canary fails, the leader
-//     deploys no route changes until you fix the template. An edit during such a canary can block recovery until a
-//     revision is accepted.
-//   - If the proven template cannot be rendered, the canary tests the new template together with the changed objects.
-//     If such an object makes a probe fail, the leader rejects the template even if it is correct. Use the override in
-//     that case.
-//   - If the proven template is lost, the leader cannot tell whether a probe is new. It therefore requires only those
-//     probes to pass that passed before the change.
-//   - If the proven template is lost or rolled back, the trial of a new or unknown revision includes all waiting
-//     changes of Ingresses, and a change of listeners.proxyProtocol is observed too. A rejection then freezes the
-//     routes until it is overridden or the template changes.
+// If the last known good template is lost, the leader cannot tell whether a probe is new. It therefore requires only
+// those probes to pass that passed before the change.
+// See docs/reference/limits.md#when-the-last-known-good-versions-are-lost.
 func (m *Machine) runCanary(ev *evaluation) {
 	changesOutput := ev.output.ID.PlanID != m.base.PlanID
 	testsTemplate := ev.hasTemplate() && m.latest.Policy.Mode.RunsCanary() && changesOutput
@@ -90,7 +80,7 @@ func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.Ca
 		record.OfObjects = true
 		record.Displaced = m.canary.OfTemplate()
 	case last.IsRejected() && last.Template != record.Template && m.isUpgrading():
-		// The operator has overridden the rejection of an edit. The new library is untested, so it still gets a full canary.
+		// The operator has overridden the rejection of an edit. The new built-in template is untested, so it still gets a full canary.
 	case last.IsRejected():
 		record.WithoutProbes = true // only the override gets a rejected template this far
 	case last != nil:
@@ -218,7 +208,7 @@ func (m *Machine) settleCanary() {
 
 	m.canary = m.canaryOf(m.latest.Newest.Template).Alone()
 
-	// If the base works with the same library, the edit is at fault. Its rejection then also applies to other releases.
+	// If the base works with the same built-in template, the edit is at fault. Its rejection then also applies to other releases.
 	if base := m.source(m.base.Template); m.canary.IsRejected() && base != nil && base.Spec != "" {
 		m.canary.Spec = m.latest.Newest.Spec
 	}

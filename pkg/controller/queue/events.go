@@ -24,7 +24,7 @@ type Object = unstructured.Unstructured
 type Source struct {
 	// Template is the hash of the revision.
 	Template string
-	// Spec is the hash of the user's spec, without the Ingress library. It is empty for a custom template.
+	// Spec is the hash of the user's spec, without the built-in template. It is empty for a custom template.
 	Spec string
 	// Objects may be rendered only if Pending is false and Failure is nil. Otherwise it is nil or lacks resources.
 	Objects render.Snapshot
@@ -73,12 +73,12 @@ type Observed struct {
 	// template, or if its template is lost.
 	Previous *Source
 	// Outdated is the hash of the base's template if this leader cannot render that template, because it was expanded with
-	// another Ingress library. Otherwise it is empty. For example, after an upgrade from release A to B, Outdated is
-	// the hash of the base's spec with A's library. Previous is then that spec with B's library, or nil if the spec
+	// another built-in template. Otherwise it is empty. For example, after an upgrade from release A to B, Outdated is
+	// the hash of the base's spec with A's built-in template. Previous is then that spec with B's built-in template, or nil if the spec
 	// has not been edited since. See upgrade.go.
 	Outdated string
 	// OtherLibrary detects an upgrade if the base's template is lost, so that there is no hash for Outdated. It is true
-	// if Newest uses the Ingress library, and the last leader that rendered had another release.
+	// if Newest uses the built-in template, and the last leader that rendered had another release.
 	OtherLibrary bool
 	Policy       Policy
 	// Reserved are the addresses that must not be listed as servers. It is nil unless the newest or the previous template is strict.
@@ -121,7 +121,7 @@ type Checked struct {
 // CancelCheck stops the check of an abandoned job. That check needs no answer.
 type CancelCheck struct{ Job JobID }
 
-// Compare asks for the routing tables that the gate compares, all with the same current endpoints. Compared answers it.
+// Compare asks for the routing tables that the removal check compares, all with the same current endpoints. Compared answers it.
 type Compare struct {
 	Job              JobID
 	Served, Proposal *contents.Table
@@ -156,7 +156,7 @@ type StartCanary struct {
 	Sequence uint64
 	// Optional asks to skip the canary if no pod serves traffic that it could protect.
 	Optional bool
-	// Upgrade means that the output comes from another Ingress library than the served one.
+	// Upgrade means that the output comes from another built-in template than the served one.
 	Upgrade bool
 }
 

@@ -14,21 +14,21 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// The gate keeps a valid output from losing routes, backends or TLS names by accident. It has four rules:
+// The removal check keeps a valid output from losing routes, backends or TLS names by accident. It has four rules:
 //
 //   - Leaving out an invalid object may remove nothing that is served (refuseOmissions).
 //   - A new template or release may remove at most maxRemovedPercent of what is served (refuseRemovals).
 //   - An edit of the template may not replace the default certificate by an unusable Secret (refuseLostDefault).
 //   - A missing or reinstalled CRD may not lack objects that the base has (refuseLostCRDs).
 //
-// runGate asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
+// runRemovalCheck asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
 // with which the operator can accept that loss in the override annotation; see policy.go.
 
 // ReasonWouldRemoveRoutes means that Validated is False, because the configuration would lose routes, backends or
 // TLS names that no valid edit or deletion removes. The message says what would be lost.
 const ReasonWouldRemoveRoutes = "WouldRemoveRoutes"
 
-// refusal is a loss that the gate does not allow.
+// refusal is a loss that the removal check does not allow.
 type refusal struct {
 	// subject identifies what would be lost. message describes it without route keys, which can be credentials.
 	subject, message string
@@ -40,10 +40,10 @@ func (m *Machine) mustCheckRemovals(ev *evaluation) bool {
 	return m.latest.Policy.Mode.LimitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
-// runGate passes a proposal to which no rule applies. Otherwise it asks for the routing tables to compare.
-func (m *Machine) runGate(ev *evaluation) {
+// runRemovalCheck passes a proposal to which no rule applies. Otherwise it asks for the routing tables to compare.
+func (m *Machine) runRemovalCheck(ev *evaluation) {
 	omitted := map[Key]*Object{}
-	for _, key := range ev.keysForGate() {
+	for _, key := range ev.keysForRemovalCheck() {
 		omitted[key] = nil // makes Objects.With remove the object
 	}
 
@@ -103,7 +103,7 @@ func (m *Machine) onCompared(tables Compared) {
 //
 // A renamed backend is not lost if its routes still lead to the same Service port or server.
 func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
-	keys := ev.keysForGate()
+	keys := ev.keysForRemovalCheck()
 	switch {
 	case len(keys) == 0:
 		return nil
@@ -114,7 +114,7 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	}
 
 	// Start with everything that the proposal loses, and subtract the losses that the omission did not cause: TLS names
-	// whose Secret is unusable, and whatever the reference still has (see runGate).
+	// whose Secret is unusable, and whatever the reference still has (see runRemovalCheck).
 	loss := contents.Lost(tables.Served, tables.Proposal).Without(contents.Loss{TLSNames: ev.output.Routes.NamesWithoutCertificate})
 	if tables.Reference != nil {
 		loss = loss.Without(loss.KeptBy(tables.Reference))
@@ -147,16 +147,8 @@ func (ev *evaluation) expendedObjects() sets.Set[model.Object] {
 // It compares counts, so a template may rename its backends and map keys, and a host may move from an Ingress to an
 // HTTPRoute. A count may always drop by one, unless it would reach zero.
 //
-// Limitations:
-//
-//   - If a template names the class of another fleet that is about as large, only the canary can notice the mistake.
-//   - The gate counts deletions during an upgrade against the new release, because a release that overlooks objects
-//     looks the same. If they exceed the percentage, as the deletion of the only Gateway or HTTPRoute does, the fleet
-//     keeps serving, and is blocked until you use the override or return to the previous release.
-//   - A recreated template has no checkpoint, so the gate counts certificate files instead of TLS names. It does not
-//     notice if that template removes lines from a crt-list.
-//   - Additions offset removals, several small edits can together remove more than the limit, and the handwritten
-//     sections of a custom template are not counted.
+// Deletions during an upgrade count against the new release, because a release that overlooks objects looks the same.
+// docs/reference/limits.md#the-removal-check lists the mistakes that counting misses.
 func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 	excess := contents.ExcessRemovals(tables.Served, tables.Proposal, unusable, percent)
 	if excess == nil {
@@ -180,7 +172,7 @@ func (m *Machine) explainDeletions(r refusal) refusal {
 
 // refuseLostDefault catches a misspelled name of the default certificate, whose hosts need not be among the TLS names.
 //
-// It needs the proven template, so it does not apply after the stored inputs are lost.
+// It needs the last known good template, so it does not apply after the stored inputs are lost.
 func refuseLostDefault(secret string) []refusal {
 	if secret == "" {
 		return nil

@@ -85,7 +85,7 @@ func TestGate_LimitsRemovalsOfNewRelease(t *testing.T) {
 	}
 }
 
-// The gate would allow leaving out a protected Ingress, because that only closes its routes.
+// The removal check would allow leaving out a protected Ingress, because that only closes its routes.
 func TestFallback_OutdatedTemplateLeavesNothingOut(t *testing.T) {
 	h := newHarness(t, "a/route:x")
 	h.settle()

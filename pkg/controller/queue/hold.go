@@ -101,7 +101,7 @@ func (h *hold) dueAt() time.Time {
 		return never
 	case h.woken && h.isCheap():
 		pace = quickBackoff
-	case h.woken, h.hasReason(ReasonWouldRemoveRoutes): // the gate also depends on endpoints, whose changes do not set woken
+	case h.woken, h.hasReason(ReasonWouldRemoveRoutes): // the removal check also depends on endpoints, whose changes do not set woken
 		pace = mediumBackoff
 	case h.failure.Undecided: // for example, the check has timed out
 		pace = timeoutBackoff

@@ -119,19 +119,11 @@ func (m *Machine) applyRejections(pods []fleet.PodResult) {
 	}
 }
 
-// revertToProven makes the proven inputs the base, and queues the changes that the pods have rejected.
+// revertToProven makes the last known good inputs the base, and queues the changes that the pods have rejected.
 // If this term has no output for those inputs, there is nothing to deploy instead. The rejected output then stays the
 // recorded intent, and m.unproven is kept in case a pod loads it after all (see applyReceipts).
 //
-// Limitations:
-//
-//   - An output that no proxy can load causes failed reloads, first on every proxy, and then on the canary pod while
-//     the leader searches for the invalid change. If HAProxy cannot bind an address, it refuses connections for about
-//     two seconds at each reload. The agent prevents this for bind lines with an IP address, a wildcard or ${POD_IP},
-//     but not for host names, prefixes such as ipv4@, conditional blocks or ports below 1024. At a first installation,
-//     the proxies become Ready before that search has added all routes.
-//   - A revert can briefly undo valid changes on a proxy that loads the rejected output late. New proxies get the
-//     proven output, even if it contains a Secret that was just deleted.
+// For the limits that users notice, see docs/reference/limits.md#when-no-proxy-can-load-a-configuration.
 func (m *Machine) revertToProven(failure *build.Failure) {
 	rejected := batch{needsCanary: true}
 	for _, c := range m.base.Objects.Diff(m.proven.Objects) {

@@ -12,11 +12,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// When the gate or the canary refuses an output, the refusal gets an ID. The operator lifts the refusal by listing
+// When the removal check or the canary refuses an output, the refusal gets an ID. The operator lifts the refusal by listing
 // that ID in the template's override annotation.
 
 // maxOverrides bounds the IDs in a result of overrideFor. One generation of the template can be refused five
-// times: once by each rule of the gate, and once by the canary.
+// times: once by each rule of the removal check, and once by the canary.
 const maxOverrides = 5
 
 // refusalHashBytes is the length of the hash in a refusal ID, before hexadecimal encoding.
@@ -46,7 +46,7 @@ func PolicyOf(template *v1alpha1.HAProxyTemplateConfig) Policy {
 
 // refusalID returns the ID of a refusal, such as "7-1f2e3d4c5b6a". It depends on the last override that was used,
 // so an annotation that stays in place does not lift the same refusal a second time. It also depends on the hash of
-// the refused template, because a new Ingress library does not change the generation.
+// the refused template, because a new built-in template does not change the generation.
 func (p Policy) refusalID(lastOverride, template, subject string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q %q", p.TemplateUID, p.Generation, lastOverride, template, subject))
 	return fmt.Sprintf("%d-%x", p.Generation, sum[:refusalHashBytes])

@@ -76,8 +76,8 @@ type QueueReport struct {
 	Canary *fencing.CanaryRecord
 	// RunningCanary is nil unless a pod is testing a template. During an upgrade, that need not be the newest one.
 	RunningCanary *fencing.CanaryRecord
-	// Upgrading means that the proxies still run a configuration from another release's Ingress library, because this
-	// leader's library has not been accepted yet.
+	// Upgrading means that the proxies still run a configuration from another release's built-in template, because this
+	// leader's built-in template has not been accepted yet.
 	Upgrading bool
 }
 

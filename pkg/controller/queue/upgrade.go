@@ -6,11 +6,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// A new leader may have another Ingress library than the one that rendered the base. It cannot render that base, so it
-// has no output until one of two trial templates has passed the check, the gate and a canary:
+// A new leader may have another built-in template than the one that rendered the base. It cannot render that base, so it
+// has no output until one of two trial templates has passed `haproxy -c`, the removal check and a canary:
 //
 //  1. The newest template.
-//  2. The upgraded base, which is the base's spec with this leader's library.
+//  2. The upgraded base, which is the base's spec with this leader's built-in template.
 //
 // They differ only if the template was edited. For example, Friday's typo is still held when Monday's release arrives.
 // The upgraded base then passes, and the typo stays held.
@@ -35,7 +35,7 @@ func (m *Machine) upgradedBase() *Source {
 	return &m.latest.Newest
 }
 
-// editsSpec reports whether a proposal has another spec than the base, and not only another library. The upgraded base
+// editsSpec reports whether a proposal has another spec than the base, and not only another built-in template. The upgraded base
 // may leave out the same invalid objects as the base, so that one tenant's object cannot block an upgrade.
 func (m *Machine) editsSpec(ev *evaluation) bool {
 	isUpgradedBase := m.isUpgrading() && m.base.Template != "" && ev.template == m.upgradedBase().Template

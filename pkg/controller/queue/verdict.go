@@ -83,19 +83,8 @@ func (m *Machine) blame(s *suspect) {
 // holdChange holds the change of an object, whose revision tried has failed. Call syncChanges afterwards, because the
 // cluster may already have a newer revision.
 //
-// Limitations:
-//
-//   - Held revisions add work to every render. Twenty edits of 2,000 paths each add about half to the CPU time of a
-//     change (BenchmarkHeldEdits). Protected routes of the Gateway API cost more, and only a ResourceQuota limits their
-//     number.
-//   - While a typo is held, the alert HAProxyChangesHeld keeps firing. Another held Ingress causes no new alert, and
-//     only raises the count.
-//   - Two changes that depend on each other can stay held if they are in different namespaces, or if their namespace
-//     also has an invalid change that no error names.
-//   - If a custom template fails on two new objects that conflict, the leader holds the object that the error names,
-//     even if it is the older of the two.
-//   - Renaming an entry of watchedResources makes its objects count as new. If the fleet is at its capacity, the leader
-//     refuses some of them.
+// Held revisions add work to every render. Twenty edits of 2,000 paths each add about half to the CPU time of a change
+// (BenchmarkHeldEdits). Protected routes of the Gateway API cost more, and only a ResourceQuota limits their number.
 func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	c := cmp.Or(m.changes[key], &change{since: m.now})
 	m.changes[key] = c

@@ -20,21 +20,7 @@
 // A rehearsal is a dry run of recovery. It makes the same decision before an outage, starts no
 // pod, and reports anything that would block recovery.
 //
-// # Limitations
+// A recovery waits for a rehearsal that is checking the same checkpoint, for up to 30 seconds if "haproxy -c" hangs.
 //
-// Recovery repairs no stored objects. Recovered routes and certificates are as old as the checkpoint.
-// There is no override if the intent is newer than every checkpoint and has no delta.
-//
-//   - A recovery waits for a rehearsal that is checking the same checkpoint, for up to 30 seconds if "haproxy -c"
-//     hangs.
-//   - A delta can hold an output that no pod can load, if the leader crashes before it reverts that output. Recoverable
-//     stays True until a pod has rejected the output and its checkpoint is overdue. In that case, roll back to an
-//     earlier checkpoint.
-//   - Without the signing key, a delta is unusable, and a pod that is behind blocks recovery. Only the rehearsal
-//     detects this, because the aggregated API server and verify do not check the intent's signature.
-//   - If the leader crashes, its delta can remain until a controller renders again. Any private keys in the delta
-//     remain stored with it.
-//   - A wrong podSelector is accepted when the template is created, and the default is accepted even if the proxies
-//     have other labels. No proxy then gets a configuration. Remove the selector, relabel the pods, or recreate the
-//     template.
+// For the limits that users notice, see docs/reference/limits.md#what-recovery-cannot-do.
 package recovery

@@ -25,7 +25,7 @@ type readiness struct {
 	awaitsCanaryPod bool
 	// stalled means that the rejection of the generation is final.
 	stalled bool
-	// libraryMayChange means that the template uses the Ingress library, and that the controllers are being replaced.
+	// libraryMayChange means that the fleet uses the built-in template, and that the controllers are being replaced.
 	libraryMayChange bool
 }
 

@@ -457,7 +457,7 @@ func (r *Reporter) reportHeld(held queue.Held, consequence string) {
 	}
 }
 
-// storeCondition describes the Secrets that hold the proven inputs. Without an output, it applies only if they have a problem.
+// storeCondition describes the Secrets that hold the last known good inputs. Without an output, it applies only if they have a problem.
 func (r *Reporter) storeCondition(s State) (_ metav1.Condition, applies bool) {
 	const conditionType = v1alpha1.ConditionInputsStored
 	text := textutil.Truncate(strings.Join(s.StoreProblems, "; "), MaxMessageBytes)

@@ -108,7 +108,7 @@ func (w *TemplateWriter) Remove(conditionTypes ...string) {
 	w.remove(conditionTypes...)
 }
 
-// SetReadiness sets Ready and the library that it is about. Of Reconciling and Stalled, it removes those that are not
+// SetReadiness sets Ready and the built-in template that it is about. Of Reconciling and Stalled, it removes those that are not
 // among the conditions. All of this goes into the same write.
 func (w *TemplateWriter) SetReadiness(library v1alpha1.LibraryStatus, conditions ...metav1.Condition) {
 	w.mu.Lock()

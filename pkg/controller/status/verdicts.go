@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
-// upgradeDeadline replaces fleetstatus.Deadline while a new Ingress library is tested. Its canary may wait a minute for a
+// upgradeDeadline replaces fleetstatus.Deadline while a new built-in template is tested. Its canary may wait a minute for a
 // busy pod, and is repeated if a rollout replaces that pod.
 const upgradeDeadline = 3 * time.Minute
 
@@ -61,7 +61,7 @@ func (s *State) usesLibrary() bool { return s.Library.Release != "" }
 // isTestingLibrary reports whether an upgrade has no result yet.
 func (s *State) isTestingLibrary() bool { return s.Upgrading && s.Blocked == nil }
 
-// libraryName names the leader's Ingress library in messages.
+// libraryName names the leader's built-in template in messages.
 func (s *State) libraryName() string {
 	if !s.usesLibrary() {
 		return "the leader's built-in template"
@@ -69,7 +69,7 @@ func (s *State) libraryName() string {
 	return "the built-in template of release " + s.Library.Release
 }
 
-// describeUpgrade says how far the test of a new Ingress library has come.
+// describeUpgrade says how far the test of a new built-in template has come.
 func (s *State) describeUpgrade() string {
 	if s.RunningCanary != nil {
 		return "changes wait while " + s.libraryName() + " is tested on pod " + s.RunningCanary.PodName

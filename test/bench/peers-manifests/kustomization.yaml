@@ -1,4 +1,4 @@
-# The installation that make bench-peers and make bench-scale measure: full mode with the Ingress library.
+# The installation that make bench-peers and make bench-scale measure: full mode with the built-in template.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

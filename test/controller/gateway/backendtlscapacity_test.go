@@ -149,7 +149,7 @@ func TestBackendTLS_ResumeAdmitsSmallPoliciesFirst(t *testing.T) {
 	})
 }
 
-// The policy has never been served, so it must not take the room of an Ingress that provides a certificate. The gate would
+// The policy has never been served, so it must not take the room of an Ingress that provides a certificate. The removal check would
 // then block the resume.
 func TestBackendTLS_HeldPolicyDoesNotBlockResume(t *testing.T) {
 	effort.SkipIfShort(t)

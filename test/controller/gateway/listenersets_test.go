@@ -363,7 +363,7 @@ func TestListenerSet_ResumeKeepsPinnedRevision(t *testing.T) {
 	effort.SkipIfShort(t)
 	runSets(t, func(_ *testing.T, s *Tenants) {
 		s.SetSettings(smallTeam)
-		for _, team := range []string{"team", "second", "third", "fourth"} { // the gate allows the loss of one
+		for _, team := range []string{"team", "second", "third", "fourth"} { // the removal check allows the loss of one
 			addTeam(s, team, team+".example")
 		}
 		s.RollBackGateways(func() { putSet(s, "team", "undone.example") })

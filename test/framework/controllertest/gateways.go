@@ -177,7 +177,7 @@ func (s *Tenants) ExpectUnblocked(site string) {
 	}
 }
 
-// RollBackGateways starts a fleet that has enough routes for the gate's percentage to allow the loss of one. It rolls the
+// RollBackGateways starts a fleet that has enough routes for the removal check's percentage to allow the loss of one. It rolls the
 // fleet back after a change.
 func (s *Tenants) RollBackGateways(change func()) {
 	s.AddRouteSites("news", "wiki", "mail")

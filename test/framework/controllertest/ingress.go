@@ -70,7 +70,7 @@ func (s *Tenants) AddHost(namespace, host string) {
 		Rule(namespace+".example", "/", "web"), Rule(host, "/", "web")))
 }
 
-// UseIngressLibrary selects the Ingress library and creates the site shop.example.
+// UseIngressLibrary selects the built-in template and creates the site shop.example.
 // settings is spec.ingress, and tls that field of the site's Ingress. Both are YAML.
 func (s *Scenario) UseIngressLibrary(settings, tls string) {
 	s.T.Helper()

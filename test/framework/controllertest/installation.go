@@ -59,7 +59,7 @@ type Installation struct {
 	Objects *watchedObjects
 	// Documents responds to the requests for httpResources.
 	Documents http.RoundTripper
-	// Library, if set, replaces the built-in library of the controllers that start.
+	// Library, if set, replaces the built-in template of the controllers that start.
 	Library *leader.Library
 	// EditOpenAPI, if set, modifies the OpenAPI document of the CRDs.
 	EditOpenAPI func(document map[string]any)

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
-// UseRelease gives the next controllers the built-in library with one more line. Release v3 refuses tls.hsts.
+// UseRelease gives the next controllers the built-in template with one more line. Release v3 refuses tls.hsts.
 func (s *Scenario) UseRelease(release, line string) {
 	expand := func(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
 		expanded, err := library.Expand(spec, namespace)

@@ -42,7 +42,7 @@ const (
 	MaxTenantDelay = 30 * time.Second
 )
 
-// Tenants is a scenario with the Ingress library. Each site NAME has a namespace of that name, the host NAME.example,
+// Tenants is a scenario with the built-in template. Each site NAME has a namespace of that name, the host NAME.example,
 // and addresses that no other site has.
 type Tenants struct {
 	*Scenario

@@ -125,7 +125,7 @@ func TestRenderFailures_ProxiesKeepServing(t *testing.T) {
 
 // awaitReported waits until an event, the template's condition and the leader's /healthz all
 // report a faulty template and name the cause. In strict mode, rendering must be blocked.
-// Otherwise the leader must report that it uses the proven template.
+// Otherwise the leader must report that it uses the last known good template.
 func (s *scenario) awaitReported(failure renderFailure) {
 	s.t.Helper()
 	blocked := 0

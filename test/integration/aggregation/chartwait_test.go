@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
-// requestRules returns a Helm flag that adds rules to the Ingress library.
+// requestRules returns a Helm flag that adds rules to the built-in template.
 func requestRules(rules string) string {
 	return fmt.Sprintf(`--set-json={"spec": {"ingress": {"requestRules": %q}}}`, rules)
 }

@@ -20,7 +20,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// This file has the Helm upgrades that change the Ingress library. They run in the development cluster.
+// This file has the Helm upgrades that change the built-in template. They run in the development cluster.
 
 const (
 	chartSource = "../../../charts/holdfast"
@@ -153,7 +153,7 @@ func (s *scenario) expectNoCanary(build string, runHelm func(args []string)) {
 	s.report("%s replaced %s", after.Inputs.Release, before.Inputs.Release)
 }
 
-// The library's rules are unchanged, but no longer find the rows of the default allow list.
+// The built-in template's rules are unchanged, but no longer find the rows of the default allow list.
 func codeDeniesAll(s *scenario) (repair func()) {
 	s.editTemplate(withDefaultAnnotation("allowlist-source-range", "127.0.0.0/8,10.0.0.0/8"))
 	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
@@ -161,7 +161,7 @@ func codeDeniesAll(s *scenario) (repair func()) {
 	return s.restoreTemplate
 }
 
-// The library changes twice without a failed request. The second time, an edit is held, which Helm reports.
+// The built-in template changes twice without a failed request. The second time, an edit is held, which Helm reports.
 func harmlessLibrary(s *scenario) (repair func()) {
 	s.serve(s.newHTTPSSite(bystander, "shop"))
 	s.keepBusy(s.background)
@@ -176,7 +176,7 @@ func harmlessLibrary(s *scenario) (repair func()) {
 	return s.restoreTemplate
 }
 
-// expectObservedCanary checks that a build's library reaches every proxy, but that only one runs it at a time until its
+// expectObservedCanary checks that a build's built-in template reaches every proxy, but that only one runs it at a time until its
 // traffic has been observed.
 func (s *scenario) expectObservedCanary(build string, runHelm func(args []string)) {
 	s.t.Helper()

@@ -192,7 +192,7 @@ func listServers(option string) func(*v1alpha1.HAProxyTemplateConfigSpec) {
 }
 
 // The template has a typo in a branch that only large backends take. It is reported for the
-// template, and no backend loses its servers, even if the proven template is lost.
+// template, and no backend loses its servers, even if the last known good template is lost.
 // Listed servers go stale, while streamed ones do not.
 func typoForLargeBackends(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")

@@ -305,7 +305,7 @@ func nodeDrained(s *scenario) (repair func()) {
 }
 
 // While the template is broken, a node is lost that runs the leader, a proxy, the active API server
-// and an application. The new leader renders with the proven template.
+// and an application. The new leader renders with the last known good template.
 func nodeLost(s *scenario) (repair func()) {
 	s.requireOwnNodes()
 	s.spread()

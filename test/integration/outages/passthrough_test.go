@@ -74,7 +74,7 @@ func tlsPassthrough(s *scenario) (repair func()) {
 	s.awaitTLSRouteView(vault, open)
 	s.traffic.add(vault)
 
-	// 4. The gate refuses to turn passthrough off, because that would remove the only route.
+	// 4. The removal check refuses to turn passthrough off, because that would remove the only route.
 	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) { spec.Ingress.GatewayAPI.Passthrough = false })
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "would remove")
 	s.restoreTemplate()

@@ -70,7 +70,7 @@ func rollbackAfterPrune(s *scenario) (repair func()) {
 }
 
 // A valid template denies one site, and passes its canary. After the rollback, that template must never run again,
-// although it is the proven one.
+// although it is the last known good one.
 func rollbackOfValidTemplate(s *scenario) (repair func()) {
 	shop := s.newHTTPSSite(tenant, "shop")
 	s.put(ingresses, shop.manifest())

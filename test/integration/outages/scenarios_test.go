@@ -192,7 +192,7 @@ var scenarios = []namedScenario{
 	{"ListenerSetRecreated", listenerSetRecreated, fleetPinned, effort.Nightly},
 	// Passthrough is turned on, and an Ingress moves to a TLSRoute whose pod checks client certificates. The route is deleted
 	// and restricted, the setting is removed, the proxies restart, and the controllers stop. No request to a decrypted site
-	// fails. The gate keeps the setting. Handshakes reach the pod after a rollback, and through a proxy that started from the
+	// fails. The removal check keeps the setting. Handshakes reach the pod after a rollback, and through a proxy that started from the
 	// checkpoint.
 	{"TLSPassthrough", tlsPassthrough, fleetReady, effort.Nightly},
 	// The CA of a BackendTLSPolicy is rotated 20 times, while its pods are replaced. No request fails, and HAProxy does not
@@ -241,7 +241,7 @@ func (s *scenario) setBackendOption(option string) {
 	s.editTemplate(s.expand, func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 		before, after, found := strings.Cut(spec.HAProxyConfig.Template, "{{ backend (ingress).Backends }}")
 		if !found {
-			s.t.Fatal("the Ingress library does not print its backends as expected")
+			s.t.Fatal("the built-in template does not print its backends as expected")
 		}
 		spec.HAProxyConfig.Template = before + `{{ range (ingress).Backends }}
 {{ backend (dict "name" .Name "options" "` + option + `" "service" .Reference) }}

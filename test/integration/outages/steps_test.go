@@ -293,7 +293,7 @@ func addRequestRules(spec *v1alpha1.HAProxyTemplateConfigSpec, rules string) {
 	spec.Ingress.RequestRules += rules
 }
 
-// expand turns the spec into the equivalent custom template, so that later edits can change the library's text.
+// expand turns the spec into the equivalent custom template, so that later edits can change the built-in template's text.
 func (s *scenario) expand(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	expanded, err := library.Expand(spec, fleetNamespace)
 	must(s.t, err)

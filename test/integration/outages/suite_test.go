@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
-// logLevelRules is the suite's addition to the Ingress library. It lets an Ingress be invalid.
+// logLevelRules is the suite's addition to the built-in template. It lets an Ingress be invalid.
 const logLevelRules = `
 {{- range resources "ingresses" }}
 {{- with dig "metadata" "annotations" "` + logLevelAnnotation + `" "" . }}

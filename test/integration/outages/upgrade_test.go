@@ -362,7 +362,7 @@ func (s *scenario) useWorkloads(manifests string) {
 	s.t.Helper()
 	applyManifests(s.t, manifests)
 	s.awaitRolledOut(controllerDeployment, proxyDeployment)
-	// A terminating leader would still report on its own library.
+	// A terminating leader would still report on its own built-in template.
 	s.await("the replaced controllers have stopped", func(ctx context.Context) error {
 		pods, err := s.pods(ctx, controllerSelector)
 		if err == nil && len(pods) != controllerReplicas {

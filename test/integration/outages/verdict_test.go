@@ -36,7 +36,7 @@ type verdict map[string]string
 
 var (
 	fleetReady = verdict{views.ConditionReady: "True", views.ConditionRendering: "True", views.ConditionServing: "True"}
-	// templateRejected is a fleet that follows its objects with the proven template.
+	// templateRejected is a fleet that follows its objects with the last known good template.
 	templateRejected = verdict{views.ConditionReady: "False", views.ConditionRendering: "True", views.ConditionServing: "True"}
 	// fleetFrozen is a fleet whose proxies run the intent, but which does not deploy changes.
 	fleetFrozen = verdict{views.ConditionReady: "False", views.ConditionRendering: "False", views.ConditionServing: "True"}

@@ -13,7 +13,7 @@
 // Half of those pass TLS through. The victim's TLSRoutes must keep their handshakes, and no connection may reach a pod past a
 // protection that the view of its TLSRoute shows, or through the TLS listener of a tenant's ListenerSet.
 //
-// The test renders the Ingress library with and without the hostile tenants, and serves the result
+// The test renders the built-in template with and without the hostile tenants, and serves the result
 // with a real HAProxy. The victim's responses, redirects, certificates and servers must be
 // identical. No private key may appear in text that tenants can read: problems, maps and the
 // configuration. No annotation may put unparsed text into the configuration.

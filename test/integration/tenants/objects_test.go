@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 )
 
-// class is the IngressClass that the Ingress library serves.
+// class is the IngressClass that the built-in template serves.
 var class = "holdfast"
 
 func rule(host string, paths ...networkingv1.HTTPIngressPath) networkingv1.IngressRule {
@@ -83,7 +83,7 @@ func toUnstructured(o runtime.Object) *unstructured.Unstructured {
 	return out
 }
 
-// resources maps kinds to their names in the Ingress library's watchedResources.
+// resources maps kinds to their names in the built-in template's watchedResources.
 var resources = map[string]string{
 	"IngressClass": "classes", "Ingress": "ingresses", "Service": "services", "EndpointSlice": "endpoints", "Secret": "certificates", "Namespace": "terminating",
 	"Gateway": "holdfast.gateways", "ListenerSet": "holdfast.listenersets",

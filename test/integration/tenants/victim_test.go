@@ -157,7 +157,7 @@ func newVictims(t *testing.T) []*victim {
 	return victims
 }
 
-// compileLibrary compiles the Ingress library with the victim's options.
+// compileLibrary compiles the built-in template with the victim's options.
 func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	template := rendertest.ReadTemplate(t, "../../../manifests/examples/ingress.yaml")
 	config := &v1alpha1.IngressConfig{Tenants: v1alpha1.IngressTenants{PassthroughNamespaces: variant.passthroughNamespaces()}}

@@ -260,7 +260,7 @@ var mutants = []mutant{
 	{"queue: lost inputs taken for an installation", directed("TestWrongClass_RemovesNoRoute"), []edit{{coreMachine,
 		"e.Served.Table == nil",
 		"(e.Served.Table == nil || MUTANT)"}}},
-	// The gate.
+	// The removal check.
 	{"gate: deletion blocks its own namespace", directed("TestSecretDeletion_HarmsOnlyItsNamespace"), []edit{{coreFallback,
 		"m.namespacesWithDeletions().Has(key.Namespace)",
 		"m.namespacesWithDeletions().Has(key.Namespace) && !MUTANT"}}},

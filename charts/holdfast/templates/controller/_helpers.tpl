@@ -29,7 +29,7 @@
           - {key: tls.crt, path: tls.crt}
           - {key: tls.key, path: tls.key}
           - {key: ca.crt, path: ca.crt}
-      # The controller writes each output here, private keys included, while haproxy -c checks it.
+      # The controller writes each configuration here, private keys included, while haproxy -c checks it.
       - name: tmp
         emptyDir:
           medium: Memory

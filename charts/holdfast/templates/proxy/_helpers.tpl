@@ -3,7 +3,7 @@
 {{- merge dict (.Values.proxy.containerPorts | default dict) (dict "http" 8080 "https" 8443) | toJson }}
 {{- end }}
 
-{{- /* The listener settings in the value spec, of the Ingress library or of a custom template, as JSON. */}}
+{{- /* The listener settings in the value spec, of the built-in template or of a custom template, as JSON. */}}
 {{- define "holdfast.givenListeners" }}
 {{- $spec := .Values.spec | default dict }}
 {{- ($spec.ingress).listeners | default ((($spec.templatingSettings).extraContext).ingress).listeners | default dict | toJson }}

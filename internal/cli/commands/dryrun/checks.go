@@ -118,7 +118,7 @@ func (r *run) validate(ctx context.Context, rendered, base *rendering) check.Val
 		return check.Validation{Outcome: check.Valid}
 	}
 
-	// The certificates of an installed Ingress library are all stand-ins, and loading them takes most of the time.
+	// The certificates of an installed built-in template are all stand-ins, and loading them takes most of the time.
 	output := rendered.output
 	if r.Cluster != nil && base != nil && base.template.Spec.Ingress != nil {
 		output = check.WithoutCertificatesOf(base.output, output)
@@ -174,9 +174,9 @@ func describeRefusals(refused map[render.ObjectKey]render.Refusal) (messages []s
 	return messages
 }
 
-// checkGate reports if the gate would refuse a new template for removing too much. Removals by edited or deleted
+// checkRemovals reports if the removal check would refuse a new template for removing too much. Removals by edited or deleted
 // objects must not count, so it compares with the old template's output for the proposed objects.
-func (r *run) checkGate(ctx context.Context, before, after *rendering) {
+func (r *run) checkRemovals(ctx context.Context, before, after *rendering) {
 	spec := &after.template.Spec
 	if before.template == nil || !spec.Mode().LimitsRemovals() || !changesTemplate(before.template, after.template) {
 		return
@@ -199,7 +199,7 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	}
 }
 
-// checkDefaultCertificate applies the gate's rule that a default certificate may be replaced only by a usable one.
+// checkDefaultCertificate applies the removal check's rule that a default certificate may be replaced only by a usable one.
 // A dry run reads no Secrets, so only the manifests can show whether the new one exists.
 func (r *run) checkDefaultCertificate(before, after *rendering) {
 	previous := optionsOf(before.template).DefaultCertificate

@@ -172,7 +172,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	}
 
 	after = r.checkHolds(ctx, before, after)
-	r.checkGate(ctx, before, after)
+	r.checkRemovals(ctx, before, after)
 	r.compare(before.forComparison(), after)
 	r.compareDependencies(before, after)
 	if r.report.AffectsUsersOfSecrets() {

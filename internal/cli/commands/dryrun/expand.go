@@ -23,7 +23,7 @@ func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
 	if err != nil {
 		return err
 	}
-	if r.Cluster != nil && r.noteOtherLibrary(template) {
+	if r.Cluster != nil && r.noteOtherBuiltInTemplate(template) {
 		return fmt.Errorf("the fleet has another built-in template; use the plugin of release %s, or pass the template with -f", display.Printable(template.Status.Library.Release))
 	}
 
@@ -64,7 +64,7 @@ func (r *run) readTemplate(ctx context.Context) (*v1alpha1.HAProxyTemplateConfig
 	return decodeManifest(ctx, manifest, nil)
 }
 
-// expandedSpec returns the spec with the watches and values of the Ingress library. An invalid spec is returned as it
+// expandedSpec returns the spec with the watches and values of the built-in template. An invalid spec is returned as it
 // is, because rendering it reports the error.
 func expandedSpec(template *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTemplateConfigSpec {
 	spec, err := library.Expand(&template.Spec, template.Namespace)
@@ -79,8 +79,8 @@ func optionsOf(template *v1alpha1.HAProxyTemplateConfig) parse.Options {
 	return render.IngressOptions(expandedSpec(template), template.Namespace)
 }
 
-// noteOtherLibrary reports if the fleet's leader expands the installed template differently than this plugin.
-func (r *run) noteOtherLibrary(installed *v1alpha1.HAProxyTemplateConfig) (differs bool) {
+// noteOtherBuiltInTemplate reports if the fleet's leader expands the installed template differently than this plugin.
+func (r *run) noteOtherBuiltInTemplate(installed *v1alpha1.HAProxyTemplateConfig) (differs bool) {
 	fleet := installed.Status.Library
 	if installed.Spec.Ingress == nil || fleet.Digest == "" {
 		return false

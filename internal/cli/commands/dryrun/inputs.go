@@ -85,7 +85,7 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 		r.setNamespaces()
 		r.convertPolicies()
 		r.noteStatus(current.template)
-		r.noteOtherLibrary(current.template)
+		r.noteOtherBuiltInTemplate(current.template)
 	}
 
 	r.report.Template = id.namespace + "/" + id.name

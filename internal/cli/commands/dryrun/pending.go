@@ -55,7 +55,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 			change.Text += " (uncertain: rendered with empty HTTP resources)"
 		}
 	}
-	if r.noteOtherLibrary(current.template) {
+	if r.noteOtherBuiltInTemplate(current.template) {
 		r.report.FleetUncertain = true
 		r.report.Warn("another built-in template", "the changes of the fleet's settings may come from the plugin's release")
 	}
@@ -81,7 +81,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 	refused := pending.refusals(nil, render.ServedObjects{Table: contents.Of(r.served, nil), Deployed: deployed})
 	r.report.Warn("the namespace or the fleet is full, so the changes of these objects are held", describeRefusals(refused)...)
 	r.warnOfRefusals(pending)
-	r.warnOfGate(pending)
+	r.warnOfRemovals(pending)
 
 	mistakes := r.mistakenEdits(pending)
 	var text strings.Builder
@@ -166,9 +166,9 @@ func (r *run) servesFallback(ctx context.Context) bool {
 	return false
 }
 
-// warnOfGate predicts the gate's verdict on resuming. After a pause, only the removals by a new template count. After a
+// warnOfRemovals predicts the removal check's verdict on resuming. After a pause, only the removals by a new template count. After a
 // rollback all do, because they may be its unrepaired cause.
-func (r *run) warnOfGate(pending *rendering) {
+func (r *run) warnOfRemovals(pending *rendering) {
 	excess := contents.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate,
 		pending.maxRemovedPercent())
 	if excess == nil {

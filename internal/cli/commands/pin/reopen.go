@@ -58,7 +58,7 @@ func (e *effects) warnOfCredentials(runningPlan, targetPlan *plan.Plan) {
 		}
 	}
 
-	// The library names a backend CA by its content, so a replaced one is another file.
+	// The built-in template names a backend CA by its content, so a replaced one is another file.
 	for _, o := range e.ReplacedVerifications() {
 		e.Warn("backends that are verified with earlier CAs or an earlier hostname", o.String())
 		e.reopened = append(e.reopened, "earlier backend CAs or hostname: "+o.String())

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
 )
 
-// defaultReservedBytes is the room for added headers that the Ingress library reserves without authResponseBytes.
+// defaultReservedBytes is the room for added headers that the built-in template reserves without authResponseBytes.
 const defaultReservedBytes = 8 << 10
 
 // compareAuthBuffers reports the Ingresses for which ingress-nginx accepts larger headers from an authentication server.

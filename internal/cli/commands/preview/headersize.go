@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// These are the default and the largest value of maxHeaderBytes in the Ingress library.
+// These are the default and the largest value of maxHeaderBytes in the built-in template.
 const defaultHeaderBytes, largestHeaderBytes = 24 << 10, parse.LargestHeaderBytes
 
 // headerSizeKeys are the keys of the ConfigMap with which ingress-nginx accepts larger headers.

@@ -22,7 +22,7 @@ const gzipTypes = `application/atom+xml application/javascript application/x-jav
 	application/x-font-ttf application/x-web-app-manifest+json application/xhtml+xml application/xml font/opentype image/svg+xml image/x-icon
 	text/css text/javascript text/plain text/x-component`
 
-// validValues has, by key of ingress-nginx's ConfigMap, the values that the Ingress library accepts.
+// validValues has, by key of ingress-nginx's ConfigMap, the values that the built-in template accepts.
 // Package parse validates the other keys.
 var validValues = map[string]*regexp.Regexp{
 	"limit-req-status-code":  regexp.MustCompile(`^[45]\d\d$`),
@@ -161,7 +161,7 @@ func setEntries[V any](target *map[string]V, entries map[string]V) {
 	maps.Copy(*target, entries)
 }
 
-// These match the cipher lists that the Ingress library's snippet "ciphers" rejects for TLS 1.0 and 1.1.
+// These match the cipher lists that the built-in template's snippet "ciphers" rejects for TLS 1.0 and 1.1.
 var (
 	// addsNoOldSuite matches if each entry either adds no suite (it starts with !, +, @ or -), or adds only suites that
 	// need TLS 1.2. It matches "ECDHE-RSA-AES128-GCM-SHA256:!aNULL", but not "HIGH:!aNULL".

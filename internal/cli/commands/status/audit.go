@@ -219,8 +219,8 @@ func (a *openingAudit) checkAgainstLease(intent fencing.Intent, records []*views
 	}
 }
 
-// usesIngressLibrary reports whether a checkpoint, which may be nil, is known to be from that library.
-func usesIngressLibrary(v *views.RetainedCheckpoint) bool {
+// usesBuiltInTemplate reports whether a checkpoint, which may be nil, is known to be from the built-in template.
+func usesBuiltInTemplate(v *views.RetainedCheckpoint) bool {
 	isOutcomes := func(f views.ArtifactStatus) bool { return pack.WholePath(f.Path) == plan.OutcomesPath }
 	return v != nil && slices.ContainsFunc(v.Status.StoredFiles, isOutcomes)
 }

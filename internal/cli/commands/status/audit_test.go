@@ -132,7 +132,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 			a.addIngress("shop", "web", views.AccessPublic, 80*day)
 			a.addIngress("shop", "admin", views.AccessUnknown, 80*day)
 		}, atLeastOne, "0", "0", "shop/admin Served Unknown"},
-		{"no Ingress library", func(a *audited) {
+		{"no built-in template", func(a *audited) {
 			a.Served = nil
 			a.intended.Status.StoredFiles = nil
 		}, unknown, unknown, "0", "describes no Ingresses"},
@@ -226,7 +226,7 @@ func sampleFleet(t *testing.T, size int) *audited {
 		v.Status.State = views.CheckpointSuperseded
 		a.Checkpoints = append(a.Checkpoints, source.Checkpoint{View: v})
 	}
-	a.record(views.ChainEvents, views.ChangeTampered, 15*day, "pod proxy-0 differed from its output")
+	a.record(views.ChainEvents, views.ChangeTampered, 15*day, "pod proxy-0 differed from its configuration")
 	for i := range size {
 		a.record(views.ChainDeployments, views.ChangeDeployed, 10*day-time.Duration(i)*time.Minute, "1 route added")
 	}

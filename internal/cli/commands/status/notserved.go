@@ -150,8 +150,8 @@ func (s *screen) isListedAsHeld(f *failure) bool {
 	})
 }
 
-// mayDescribeRoutes is false if the fleet is known not to use the Ingress library, and so has no ServedRoutes.
+// mayDescribeRoutes is false if the fleet is known not to use the built-in template, and so has no ServedRoutes.
 func (s *screen) mayDescribeRoutes() bool {
-	hasOtherTemplate := s.checkpoint != nil && inventory.IsComplete(s.checkpoint) && !usesIngressLibrary(s.checkpoint)
+	hasOtherTemplate := s.checkpoint != nil && inventory.IsComplete(s.checkpoint) && !usesBuiltInTemplate(s.checkpoint)
 	return s.intent.Status.Controller == views.ControllerHoldfast && !hasOtherTemplate
 }

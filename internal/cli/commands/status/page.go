@@ -171,7 +171,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access accessAud
 		Health:       healthOf(intent),
 		Screen:       newScreen(s, intent),
 		Access:       access,
-		Openings:     auditOpenings(logs, usesIngressLibrary(current)),
+		Openings:     auditOpenings(logs, usesBuiltInTemplate(current)),
 		Certificates: auditCertificates(intent, current, access.byCertificate, now),
 		Pin:          intent.Status.Pin,
 		Pins:         pinPeriods(records),

@@ -236,7 +236,7 @@ func (s *screen) reliesOnDelta() bool {
 	return intentCondition(s.intent, views.ConditionRecoverable).Reason == string(fleetstatus.ReasonDeltaStored)
 }
 
-// addCanary adds the canary of the newest template, and the override of a refusal by the canary or the gate.
+// addCanary adds the canary of the newest template, and the override of a refusal by the canary or the removal check.
 func (s *screen) addCanary() {
 	status := &s.intent.Status
 

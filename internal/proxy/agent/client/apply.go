@@ -58,7 +58,7 @@ func (c *Client) Apply(ctx context.Context, target Target, request ApplyRequest)
 
 	// A request with status 400 had no effect, so it is safe to send it again without the patch.
 	if refusal, ok := errors.AsType[*StatusError](err); ok && patched && refusal.Status == http.StatusBadRequest {
-		klog.FromContext(ctx).V(2).Info("Pod could not use the patch, sending the whole output", "pod", target.PodName,
+		klog.FromContext(ctx).V(2).Info("Pod could not use the patch, sending the whole configuration", "pod", target.PodName,
 			"stage", refusal.Detail.Stage)
 		result, err = c.apply(ctx, target, request, notHeld)
 	}

@@ -61,7 +61,7 @@ func (c *Client) acceptingWorker(ctx context.Context) (WorkerInfo, error) {
 }
 
 // UsedSlots returns the number of requests that the current worker has admitted and not finished. It fails unless the
-// configuration counts them like the Ingress library.
+// configuration counts them like the built-in template.
 func (c *Client) UsedSlots(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()

@@ -28,7 +28,7 @@ type Session struct {
 	Routing bool
 }
 
-// streamsFrontend carries whole TLS connections in the Ingress library, if passthrough is on. Its sessions are never Blocked
+// streamsFrontend carries whole TLS connections in the built-in template, if passthrough is on. Its sessions are never Blocked
 // or Routing: they buffer no uploads, and their rules wait only for the ClientHello.
 const streamsFrontend = "holdfast_streams"
 

@@ -47,7 +47,7 @@ type holder struct {
 	progress progress
 }
 
-// tenant returns the namespace with which the Ingress library begins a backend's name.
+// tenant returns the namespace with which the built-in template begins a backend's name.
 func (h holder) tenant() string {
 	namespace, _, _ := strings.Cut(h.backend, "_")
 	return namespace

@@ -105,8 +105,8 @@ func namesServer(name string) bool {
 	return strings.Contains(name, "/") && !plan.IsBackendFile(name)
 }
 
-// OwnerOf returns the first part of the name of a backend or a "backend/server". In the Ingress
-// library, that is the namespace.
+// OwnerOf returns the first part of the name of a backend or a "backend/server". In the built-in
+// template, that is the namespace.
 func OwnerOf(name string) string {
 	if end := strings.IndexAny(name, "_/"); end >= 0 {
 		return name[:end]

@@ -19,7 +19,7 @@ const (
 	maxAppends = 16
 )
 
-// These are names of the Ingress library's maps.
+// These are names of the built-in template's maps.
 const (
 	hostsMap  = "hosts.map"
 	prefixMap = "prefix.map"

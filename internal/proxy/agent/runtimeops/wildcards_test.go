@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// routeOf models the lookups of the Ingress library.
+// routeOf models the lookups of the built-in template.
 func routeOf(maps map[string][]plan.MapEntry, host, path string) string {
 	_, parent, _ := strings.Cut(host, ".")
 	for _, site := range []string{host, "*." + parent, "*"} {

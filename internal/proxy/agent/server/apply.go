@@ -311,7 +311,7 @@ func (a *agent) noop(ctx context.Context, up *upload, p pendingApply) (*api.Resu
 	a.commit(a.current, &p)
 	result := a.recordResult(up.manifest.PlanID, api.OutcomeNoop)
 	a.metrics.applies.WithLabelValues(string(api.OutcomeNoop)).Inc()
-	klog.FromContext(ctx).V(2).Info("Output is already applied", "plan", up.manifest.PlanID, "token", p.Token)
+	klog.FromContext(ctx).V(2).Info("Configuration is already applied", "plan", up.manifest.PlanID, "token", p.Token)
 	return result, a.persistJournal()
 }
 

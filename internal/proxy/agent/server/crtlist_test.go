@@ -25,7 +25,7 @@ const sniList = "files/certificates.txt"
 // sniAddresses are the addresses of the two listeners that share sniList.
 var sniAddresses = []string{"127.0.0.1", "127.0.0.2"}
 
-// sniOutput returns an output whose listeners use a crt-list as those of the Ingress library do.
+// sniOutput returns an output whose listeners use a crt-list as those of the built-in template do.
 // See withLines for lines.
 func (p *pod) sniOutput(bindOptions string, lines ...string) output {
 	o := p.output("tls")

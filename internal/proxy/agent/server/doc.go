@@ -62,11 +62,11 @@
 // does not start HAProxy; it gets the version from the running process.
 //
 //   - If a failed reload has replaced the serving worker's Unix sockets, the agent reloads the restored files.
-//   - If the agent crashes during a canary, HAProxy runs the untested output until the agent has restarted.
 //   - If a crt-list has lines with unknown options or without filters, the agent cannot tell whether two certificates
 //     match the same host. A renewal in such a list needs no reload, but can change which of the two HAProxy prefers
 //     until the next reload.
-//   - A request in the first 100 ms after the stop signal, or while the agent is down, can get 503 from an old worker.
+//
+// For the limits that users notice, see docs/reference/limits.md#when-a-proxy-stops-or-crashes.
 //
 // # The volume
 //

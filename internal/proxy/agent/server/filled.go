@@ -94,7 +94,7 @@ func (a *agent) verifyFilled(s *filestore.Set) error {
 		intact = a.outputOf(s).Derives(content)
 	}
 	if !intact {
-		return fmt.Errorf("%q is not the output's configuration with the streamed servers", api.ConfigPath)
+		return fmt.Errorf("%q is not the rendered configuration with the streamed servers", api.ConfigPath)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ const (
 
 // errNeedsReload means that an in-place update was abandoned: an operation failed, its effect is unknown, or the worker
 // does not match the set. The worker may be partially updated.
-var errNeedsReload = errors.New("the output needs a reload")
+var errNeedsReload = errors.New("the configuration needs a reload")
 
 // canUpdateInPlace reports whether the worker is known to run the plan that the operations start from.
 // The caller has already checked that the committed plan is the one the sender

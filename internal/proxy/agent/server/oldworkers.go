@@ -73,8 +73,8 @@ func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 	}
 }
 
-// leastNeededWorker returns the PID of the old worker to close. Each owner of backends (a namespace, in the Ingress
-// library) has the same weight, divided among its sessions, so a tenant gains nothing from opening more of them.
+// leastNeededWorker returns the PID of the old worker to close. Each owner of backends (a namespace, in the built-in
+// template) has the same weight, divided among its sessions, so a tenant gains nothing from opening more of them.
 // The worker with the least weight is chosen, and among equals the oldest. A worker whose sessions are
 // unknown comes last, because it would not respond to the commands that close them either.
 //

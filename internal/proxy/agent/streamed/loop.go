@@ -104,7 +104,7 @@ func (u *Updater) identifyWorker(conn *haproxy.Conn) error {
 	nextWorker := newWorker(&u.config, conn.Worker)
 	trackedOutput, isTracked := u.outputs[nextWorker.nonce]
 	if !isTracked {
-		return fmt.Errorf("worker %d does not run any of the pod's outputs", nextWorker.id.PID)
+		return fmt.Errorf("worker %d does not run any of the pod's configurations", nextWorker.id.PID)
 	}
 	if nextWorker.id == u.worker.id && nextWorker.nonce == u.worker.nonce {
 		return nil

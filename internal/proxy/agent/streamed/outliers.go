@@ -30,13 +30,7 @@ const (
 // If a second server fails too, avoidance may be the cause. For example, two pods that are 80% busy would be avoided in
 // turn, and overload each other forever. So the outlier returns, and detection is suspended.
 //
-// Limitations:
-//
-//   - A visitor with an affinity cookie can get a quiet, healthy pod avoided. An error in grpc-status counts as a
-//     success.
-//   - If a Service has nothing but long polls, abandoned ones look like hangs.
-//   - A burst of requests for a URL that fails on every pod suspends outlier detection for its Service.
-//   - A reload or a restart of the agent forgets the outliers.
+// For the limits that users notice, see docs/reference/limits.md#when-a-proxy-avoids-a-failing-pod.
 type outliers struct {
 	// streaks is keyed by server name.
 	streaks map[string]*streak

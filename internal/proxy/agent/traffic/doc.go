@@ -1,6 +1,6 @@
 // Package traffic turns the lines that HAProxy sends for each response into Prometheus metrics by
 // namespace, Ingress and Service, into the counts by which a canary is judged, and into lists of unreachable and failing backends.
-// The log-profiles "traffic", "failures" and "unanswered" of the Ingress library define the lines,
+// The log-profiles "traffic", "failures" and "unanswered" of the built-in template define the lines,
 // and docs/design/agent.md explains how they are transported.
 //
 // The lines of all workers arrive through one named pipe, usually from package logrelay. A configuration without rings writes to

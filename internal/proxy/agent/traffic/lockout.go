@@ -59,12 +59,7 @@ func (m Minute) ControlShare(control []Counts, rate float64) (share float64, app
 // Both the share and the rate of the forwarded weight must fall below half. A scanner lowers only the share, and visitors
 // who leave lower only the rate.
 //
-// Limitations:
-//
-//   - A client with more addresses than the other visitors, or with more failed handshakes, can make a harmless template
-//     fail both trials. So can traffic that stops or becomes slow just as the first trial begins, while refusals continue.
-//   - A lockout passes if it hits only a few addresses, even those of proxies with many visitors behind them.
-//   - A lockout passes if the refused clients stay away for the whole repeat, while others are served.
+// docs/reference/limits.md#the-canary lists the cases that this rule misjudges.
 func Judge(usual api.UsualTraffic, trial []Counts) (seen api.Observation, locksOut bool) {
 	total := sum(trial)
 	seen = api.Observation{Usual: usual, Requests: total.requests(), Share: total.share()}

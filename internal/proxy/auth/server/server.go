@@ -1,7 +1,7 @@
 // Package server implements holdfast-auth, which authenticates requests for the HAProxy in its pod.
 //
 // HAProxy sends each protected request, with its policy, over SPOE (its Stream Processing Offload Engine). The server
-// responds with variables, on which the Ingress library's rules act.
+// responds with variables, on which the built-in template's rules act.
 //
 // The server reads password files and the addresses of pods from the agent's directory, and
 // so needs neither a running agent nor the Kubernetes API.
@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	// requestTimeout must be shorter than "timeout processing" in the Ingress library.
+	// requestTimeout must be shorter than "timeout processing" in the built-in template.
 	requestTimeout = 15 * time.Second
 	// acceptBackoff is the wait after an error such as running out of file descriptors.
 	acceptBackoff = 100 * time.Millisecond

@@ -158,7 +158,7 @@ func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, fram
 	return err
 }
 
-// decodeRequest reads the arguments that the Ingress library's file auth.spoe declares.
+// decodeRequest reads the arguments that the built-in template's file auth.spoe declares.
 func decodeRequest(payload []byte) (*request, error) {
 	var message encoding.Message
 	if !encoding.NewMessageScanner(payload).Next(&message) {

@@ -1,4 +1,4 @@
-# The demo's additions to the Ingress library: an IP block list, listen addresses for the
+# The demo's additions to the built-in template: an IP block list, listen addresses for the
 # development cluster, and shorter intervals.
 apiVersion: haproxy-haptic.org/v1alpha1
 kind: HAProxyTemplateConfig

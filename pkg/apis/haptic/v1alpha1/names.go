@@ -34,7 +34,7 @@ const (
 	LabelRuntimeConfig = "haproxy-haptic.org/runtime-config"
 	// LabelType is set on Secrets. Its value is one of the SecretType constants.
 	LabelType = "haproxy-haptic.org/type"
-	// LabelInputsFor is set on the Secrets that store a template's proven inputs. Its
+	// LabelInputsFor is set on the Secrets that store a template's last known good inputs. Its
 	// value is the UID of the template.
 	LabelInputsFor = "haproxy-haptic.org/inputs-for"
 )
@@ -52,7 +52,7 @@ const (
 )
 
 // AnnotationOverride is the operator's override on a template. Its value is copied from
-// status.override, and names one refusal by the gate or the canary. The controller then deploys
+// status.override, and names one refusal by the removal check or the canary. The controller then deploys
 // despite that refusal, once. The annotation has no effect on any later one.
 const AnnotationOverride = "haproxy-haptic.org/override"
 
@@ -121,7 +121,7 @@ const (
 	SecretKeyChecksum = "checksum"
 )
 
-// IsReservedName reports whether only the Ingress library may use a name in a template with spec.ingress. The form
+// IsReservedName reports whether only the built-in template may use a name in a template with spec.ingress. The form
 // with a hyphen is for probes, whose names cannot have a dot. A directory is ignored, because a snippet named
 // maps/NAME conflicts with the map NAME.
 func IsReservedName(name string) bool {
