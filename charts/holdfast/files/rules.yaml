@@ -77,7 +77,7 @@ spec:
         description: These requests get 503, because too many others are still open. Usually the application hangs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysheddingrequests
     # The reason is not a label of the alerts, because a change of reason would reset them.
-    # max_over_time bridges a change of leader, during which the verdicts are Unknown.
+    # max_over_time bridges a change of leader, during which the conditions are Unknown.
     - alert: HAProxyNotServing
       expr: max by (template_namespace, template) (max_over_time(holdfast_apiserver_intent_condition{condition="Serving", status="False", reason!="NoReadyProxy"}[2m]))
       for: 5m
