@@ -170,7 +170,7 @@ func TestReconcile_RenewsUntilCAExpires(t *testing.T) {
 	h.reconcile(caLifetime+day, "but the current time is 2035-12-31")
 }
 
-// This is the CA rotation procedure from manifests/components/issuer/README.md.
+// This is the CA rotation procedure from docs/tasks/customize.md.
 func TestReconcile_ReplacesEmptiedCA(t *testing.T) {
 	h := newHarness(t)
 	h.reconcile(0, "")

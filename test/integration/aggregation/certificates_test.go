@@ -162,7 +162,7 @@ func openWatch(t *testing.T) <-chan error {
 	return ended
 }
 
-// TestCARotation_FailsNoRequest rotates to a new CA in the order given in manifests/components/issuer/README.md: the
+// TestCARotation_FailsNoRequest rotates to a new CA in the order given in docs/tasks/customize.md: the
 // bundle contains both CAs before the server presents a certificate from the new one.
 func TestCARotation_FailsNoRequest(t *testing.T) {
 	effort.Require(t, effort.PullRequest)
