@@ -22,7 +22,7 @@ import (
 func runSmallFleet(t *testing.T, test func(t *testing.T, s *Scenario)) {
 	t.Helper()
 	RunScenario(t, func(t *testing.T, s *Scenario) {
-		s.SizeLimit = 68 << 10
+		s.SizeLimit = 71 << 10
 		s.UseIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
 		s.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
 		s.SetCertificate("shop/tls", true)
@@ -138,7 +138,7 @@ func TestCapacity_FleetTooLargeForStrictModeKeepsItsRoutes(t *testing.T) {
 	effort.SkipIfShort(t)
 	runSmallFleet(t, func(t *testing.T, s *Scenario) {
 		const applications = 450
-		s.SizeLimit = 160 << 10
+		s.SizeLimit = 164 << 10
 		authority := certificates.NewAuthority(t, "authority")
 		encode := base64.StdEncoding.EncodeToString
 		for i := range applications {

@@ -914,7 +914,7 @@ func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 	// Each function returns the further fields of the Ingress, and the Service of its dormant rule.
 	tests := map[string]func(s *Tenants) (fields, service string){
 		"too large": func(s *Tenants) (string, string) {
-			s.SizeLimit = 52 << 10
+			s.SizeLimit = 55 << 10
 			s.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
 			var hosts []string
 			for i := range 1000 {
