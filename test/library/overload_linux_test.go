@@ -250,6 +250,10 @@ func uploadsStallAcrossReload(p *overloadPod) {
 
 // A WebSocket keeps each old worker running after its uploads have ended. Together, their peaks exceed the limit.
 func uploadsEndInOldWorkers(p *overloadPod) {
+	// A worker needs this for itself. It depends on the size of the template.
+	p.await("the bootstrap worker to exit", func() bool { return len(*p.workers.Load()) == 1 })
+	workerBytes := p.residentBytes()
+
 	for range 8 {
 		check := p.openSessions(1, echo.WebSocket, "bystander")
 		defer check()
@@ -260,9 +264,10 @@ func uploadsEndInOldWorkers(p *overloadPod) {
 		endUploads()
 	}
 
-	// Only the uploads are scaled, and not the memory that a worker needs for itself.
-	const workerBytes = 30 << 20
-	want := int64(len(p.Workers())*workerBytes + scaled(shippedMemoryLimit)/8)
+	want := int64(len(p.Workers()))*workerBytes + int64(scaled(shippedMemoryLimit)/8)
+	defer func() {
+		p.t.Logf("%d workers keep %d of at most %d MiB", len(p.Workers()), p.residentBytes()>>20, want>>20)
+	}()
 	p.await("the old workers to return their memory", func() bool { return p.residentBytes() < want })
 	p.note = fmt.Sprint(len(p.Workers()), " workers keep ", p.residentBytes()>>20, " MiB")
 	if ended := p.Metric(endedMetric); ended > 0 {
